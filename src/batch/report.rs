@@ -5,9 +5,9 @@
 //! migrate is *blocked*, by *objections* against each of its hosts. If `context.events` is set, a
 //! program reads the output: it gets the plan as an [`Event`], and no summary.
 //!
-//! [`Candidates`] has three more groups that stay, and hold up nobody: the selected domUs that need
-//! no migration (`nothing_to_do`), those that were moved by hand or that Pacemaker runs
-//! (`skipped`), and the domains here that were not selected (`unselected_domains`).
+//! Three groups in [`Candidates`] do not migrate either, but are no reason to refuse the run: the
+//! selected domUs that need no migration (`nothing_to_do`), those that were moved by hand or that
+//! Pacemaker runs (`skipped`), and the domains here that were not selected (`unselected_domains`).
 
 use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
@@ -38,9 +38,10 @@ fn domu_count(count: usize) -> Message {
 }
 
 impl BatchRun<'_> {
-    /// Prints the plan in a few lines; each domU only with `--verbose` and `--dry-run`.
+    /// Prints the plan in a few lines; each domU only with `--verbose` or `--dry-run`.
     pub(crate) fn print_plan(&self, candidates: &Candidates, plan: &BatchPlan) {
         let (context, request) = (self.context, self.request);
+        // The queues decide how many migrations run at once.
         let queues = plan.queues(request.jobs());
         let jobs = queues.jobs().min(plan.moves.len().max(1));
         if let Some(events) = context.events {
@@ -48,6 +49,7 @@ impl BatchRun<'_> {
             return self.print_steps(plan);
         }
         self.print_totals(plan, jobs);
+        // `To::Step` is shown only with `--verbose`.
         let detail = if request.is_dry_run() {
             To::Out
         } else {
@@ -127,11 +129,11 @@ impl BatchRun<'_> {
 
     /// Warns once of each unreachable host, unless the objections to a blocked domU name it.
     fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &BatchPlan) {
-        let refused = plan
+        let objections = plan
             .blocked_domus
             .iter()
             .flat_map(|blocked| &blocked.objections);
-        let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
+        let mut reported: Vec<&HostName> = objections.map(|(host, _)| host).collect();
         let requests = &candidates.planner.requests;
         for choice in requests.iter().flat_map(|request| &request.target_options) {
             if let Some(objection) = choice.objections.iter().find(|o| o.unreachable)
@@ -195,8 +197,9 @@ impl BatchRun<'_> {
     fn warn_of_remaining(&self, progress: &BatchProgress<'_>, still_here: &[RemainingDomain]) {
         let (context, us, result) = (self.context, &self.here.host, &progress.result);
         let (arriving, staying): (Vec<&RemainingDomain>, Vec<&RemainingDomain>) =
-            still_here.iter().partition(|here| here.is_arriving);
-        let names = |list: &[&RemainingDomain]| join(list.iter().map(|here| here.describe()), ", ");
+            still_here.iter().partition(|domain| domain.is_arriving);
+        let names =
+            |list: &[&RemainingDomain]| join(list.iter().map(|domain| domain.describe()), ", ");
         if !arriving.is_empty() {
             let names = names(&arriving);
             context.err(msg!("WARNING: migrating to {}: {}", us, names));
@@ -227,9 +230,10 @@ impl BatchRun<'_> {
         if is_over && !late.is_empty() && !self.request.is_shutdown() {
             let text = msg!("Not migrated within the deadline: {}", join(late, ", "));
             let repeat = Advice::Do(msg!("Repeat the command with a longer --deadline."));
+            let indent = 2;
             context
                 .console
-                .print_with_advice(To::Err, &text, &[repeat], 2);
+                .print_with_advice(To::Err, &text, &[repeat], indent);
         }
     }
 
@@ -248,7 +252,7 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Prints the domUs that were selected and are not in the plan.
+    /// Prints these blocked domUs, each with its objections.
     pub(crate) fn print_not_migrated(&self, blocked: &[BlockedDomu]) {
         let text = self.describe_objections(blocked);
         if !text.is_empty() && self.context.events.is_none() {
@@ -265,12 +269,12 @@ impl BatchRun<'_> {
         } else {
             msg!("no changes made")
         };
-        let (refused, others) = (plan.blocked_domus.len(), plan.moves.len());
+        let (blocked, others) = (plan.blocked_domus.len(), plan.moves.len());
         let mut text = match (&plan.blocked_domus[..], others) {
             ([one], 0) => msg!("Cannot migrate {} ({}):", one.domu, so_far),
             _ => {
-                let total = domu_count(refused + others);
-                msg!("Cannot migrate {} of {} ({}):", refused, total, so_far)
+                let total = domu_count(blocked + others);
+                msg!("Cannot migrate {} of {} ({}):", blocked, total, so_far)
             }
         };
         text += self.describe_objections(&plan.blocked_domus);

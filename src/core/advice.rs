@@ -44,8 +44,8 @@ impl Advice {
         all.as_fix_if(msg!("{} is dead", host))
     }
 
-    /// The advice to restart a domU whose disk is Secondary below it. Promoting the disk does not
-    /// attach it again.
+    /// The advice to restart a domU that runs although its disk is Secondary. Promoting the disk
+    /// does not attach it to the domU again.
     pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
         let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
         Advice::If(msg!("its memory need not be examined"), command)
@@ -67,6 +67,16 @@ impl Advice {
         Advice::If(condition, command)
     }
 
+    /// The advice for a disk that has failed while DRBD is not connected.
+    pub(crate) fn rescue_failed_disk(name: &ResourceName, host: &HostName) -> Advice {
+        Advice::Do(msg!(
+            "What {} wrote while DRBD {} was not connected is only on its failed disk. Rescue that before you replace it.",
+            host,
+            name
+        ))
+    }
+
+    /// The command to paste, if there is one.
     pub fn command(&self) -> Option<&str> {
         match self {
             Advice::Fix(command)
@@ -86,18 +96,9 @@ impl Advice {
         }
     }
 
-    /// The advice for a disk that has failed while DRBD is not connected.
-    pub(crate) fn rescue_failed_disk(name: &ResourceName, host: &HostName) -> Advice {
-        Advice::Do(msg!(
-            "What {} wrote while DRBD {} was not connected is only on its failed disk. Rescue that before you replace it.",
-            host,
-            name
-        ))
-    }
-
-    /// Returns this command, to be typed when `up` is up again.
-    pub fn once_host_is_up(self, up: &HostName) -> Advice {
-        self.when(msg!("{} is up again", up))
+    /// Returns this command, to be typed when `host` is up again.
+    pub fn once_host_is_up(self, host: &HostName) -> Advice {
+        self.when(msg!("{} is up again", host))
     }
 
     /// Turns a `Fix` into an `If` with this condition. Other kinds of advice stay as they are.
@@ -110,7 +111,7 @@ impl Advice {
     }
 
     /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
-    /// result ends the maintenance first.
+    /// result ends the maintenance first. Advice has only one condition, so an `If` loses its own.
     pub(crate) fn after_maintenance(self) -> Advice {
         match self {
             Advice::Fix(command) | Advice::If(_, command) => {

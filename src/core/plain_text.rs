@@ -1,5 +1,5 @@
 //! Reads the operator's text files in whatever encoding and with whatever line ends an editor has
-//! saved them, and finds the characters in a config that `xl` cannot read.
+//! saved them, splits their lines into words, and finds what `xl` cannot read in a config.
 
 use crate::core::file_error::Fault;
 
@@ -68,7 +68,8 @@ pub fn words_with_columns(line: &str) -> Vec<(u32, &str)> {
 }
 
 /// Finds the first thing in a config that makes `xl` fail with a message that does not name the
-/// cause.
+/// cause. This only explains a config that was refused, so it may be rough: every `#` is taken for
+/// the start of a comment, even in a string.
 pub fn first_fault_for_xl(bytes: &[u8]) -> Option<Fault> {
     let text = String::from_utf8_lossy(bytes);
     first_unreadable_character(&text).or_else(|| comment_without_line_end(&text))

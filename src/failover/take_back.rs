@@ -22,10 +22,10 @@ pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
         ));
     } else {
         context.out(msg!("{} was not called dead on this host.", host));
-        let others = dead_hosts::read(system);
-        if !others.is_empty() {
-            let others = join(others.iter().map(|dead| &dead.host), ", ");
-            context.out(msg!("Called dead here: {}", others));
+        let declarations = dead_hosts::read(system);
+        if !declarations.is_empty() {
+            let names = join(declarations.iter().map(|dead| &dead.host), ", ");
+            context.out(msg!("Called dead here: {}", names));
         }
     }
     Ok(take_back_elsewhere(context, host))
@@ -47,8 +47,8 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
     };
     // A host that does not answer matters only if it has a resource with the one declared dead.
     let shares_a_resource = |other: &HostName| {
-        let mut files = fleet.here.configured.iter();
-        files.any(|file| file.has_host(host) && file.has_host(other))
+        let mut resources = fleet.here.configured.iter();
+        resources.any(|resource| resource.has_host(host) && resource.has_host(other))
     };
     let mut exit = Exit::Done;
     for other in fleet
@@ -79,9 +79,10 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             why_not_ended
         );
         let advice = OwnCommand::NotDead(host).as_fix().on(&other.host);
+        let indent = 2;
         context
             .console
-            .print_with_advice(To::Err, &text, &[advice], 2);
+            .print_with_advice(To::Err, &text, &[advice], indent);
         exit = Exit::PartlyFailed;
     }
     exit

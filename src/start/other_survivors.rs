@@ -13,6 +13,11 @@
 //! [`OtherSurvivors::prepare`] runs before the promotion, and tries to make the disk here UpToDate.
 //! [`OtherSurvivors::finish`] runs after it, and resyncs the peers that have fallen behind.
 //!
+//! Neither may destroy the *proof* that A has stayed away, without which A no longer counts as
+//! dead. That proof is the bitmap UUID that each survivor keeps for A. A resync rewrites this UUID
+//! on its target, which then saves a *note* of the UUID that the new one stands for. The details
+//! are in [`crate::core::absence`].
+//!
 //! The guest is down, so an error here is logged and does not stop its start. `failover` and
 //! `status --fleet` compare the disks afterwards.
 
@@ -50,9 +55,10 @@ pub(super) fn has_other_survivors(drbd: &DrbdState, name: &ResourceName) -> bool
 pub(super) struct OtherSurvivors<'a> {
     system: &'a dyn System,
     drbd: &'a DrbdState,
+    /// The resource as drbd.conf defines it.
     file: &'a ResourceConfig,
-    /// What the metadata here said of the absent peers before the promotion.
-    absent: Vec<AbsentPeer>,
+    /// The bitmap UUIDs here for each absent peer, with the note about them, before the promotion.
+    absent_before: Vec<AbsentPeer>,
     /// The data generation of the disk here before the promotion.
     generation_before: Option<DataGeneration>,
     /// Whether the disk here was UpToDate just before the promotion.
@@ -60,7 +66,8 @@ pub(super) struct OtherSurvivors<'a> {
 }
 
 impl<'a> OtherSurvivors<'a> {
-    /// Prepares the promotion. The fencing towards the absent hosts has been lifted by now.
+    /// Notes the state before the promotion, and tries to make the disk here UpToDate. With fencing
+    /// towards the absent hosts it would stay Consistent, so the claim has lifted that by now.
     pub(super) fn prepare(
         system: &'a dyn System,
         drbd: &'a DrbdState,
@@ -70,15 +77,36 @@ impl<'a> OtherSurvivors<'a> {
             system,
             drbd,
             file,
-            absent: drbd.absent_peers(system, &file.resource),
+            absent_before: drbd.absent_peers(system, &file.resource),
             generation_before: generation(system, &file.resource),
             was_up_to_date: false,
         };
-        match survivors.become_up_to_date() {
-            Ok(replica) => survivors.was_up_to_date = replica.is_up_to_date(),
+        match survivors.try_to_become_up_to_date() {
+            Ok(is_up_to_date) => survivors.was_up_to_date = is_up_to_date,
             Err(why) => system.log(&why.english()),
         }
         survivors
+    }
+
+    /// Reconnects to a peer if the disk here is only Consistent, because DRBD raises it to UpToDate
+    /// only at a handshake. Returns whether the disk is UpToDate in the end.
+    fn try_to_become_up_to_date(&self) -> Result<bool, Message> {
+        let replica = self.read_replica()?;
+        let is_only_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
+        // The bitmap must have no blocks that differ from the peer's. A handshake between equal
+        // generations would clear them from the bitmap without copying them.
+        let identical_peer = replica
+            .peers_in_sync()
+            .find(|peer| peer.out_of_sync_kib() == 0);
+        // While a peer is Primary the resource is in use, so no connection is interrupted.
+        if let Some(peer) = identical_peer
+            && is_only_consistent
+            && !replica.peer_is_primary()
+        {
+            self.reconnect(peer)?;
+            return Ok(self.read_replica()?.is_up_to_date());
+        }
+        Ok(replica.is_up_to_date())
     }
 
     /// Resyncs the connected disks that the promotion has left behind. An error is only logged.
@@ -90,9 +118,9 @@ impl<'a> OtherSurvivors<'a> {
 
     fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
-        // Asked first, because `renew_rewritten_uuids` may begin another generation.
+        // Asked first, because `renew_notes` may begin another generation.
         let has_own_generation = self.has_begun_own_generation(promoted);
-        self.renew_rewritten_uuids();
+        self.renew_notes();
         let replica = self.read_replica()?;
         // A resync overwrites the peers with the data here. That is safe only if it is the newest,
         // and no other host may be writing.
@@ -106,19 +134,21 @@ impl<'a> OtherSurvivors<'a> {
             .filter(|peer| is_secondary_with_usable_disk(peer))
         {
             if has_own_generation {
-                // Reconnect, so that a handshake finds the new generation. The link may be waiting
-                // for a resync that the peer knows nothing of.
+                // DRBD has not told the peer of the new generation, so the two may disagree on
+                // whether a resync is due. A handshake finds the generation, and begins the resync.
                 self.reconnect(peer)?;
                 has_resynced = true;
             } else if peer.is_in_sync() && peer.has_consistent_disk() {
-                // The peer has stayed Consistent, and would get no writes.
+                // DRBD sees no need for a resync. But the peer's disk is only Consistent, and gets
+                // no writes until a resync has made it UpToDate.
                 PeerConnection { file, peer }.resync(system)?;
                 self.wait_for(peer, |now| now.is_in_sync() && !now.has_consistent_disk())?;
                 has_resynced = true;
             }
         }
         if has_resynced {
-            // A resync can erase the UUIDs which prove that the absent host has stayed away.
+            // The resync may have rewritten the peers' bitmap UUIDs for the absent host. This host
+            // tells them its own, so that they can save their notes.
             let now = self.drbd.clone().with_replicas(system);
             survivors::renew_absence_proofs(
                 system,
@@ -130,66 +160,48 @@ impl<'a> OtherSurvivors<'a> {
         Ok(())
     }
 
-    /// Whether the promotion has begun a generation that the peers lack. If the old one could not
-    /// be read, it assumes so.
+    /// Whether the promotion has begun a generation that the peers lack.
     fn has_begun_own_generation(&self, promoted: PromotionMethod) -> bool {
-        if promoted != PromotionMethod::Forced && self.was_up_to_date {
+        // A normal promotion of an UpToDate disk never does.
+        if promoted == PromotionMethod::Normal && self.was_up_to_date {
             return false;
         }
+        // If the generation could not be read before the promotion, assume that it has changed.
         self.generation_before.is_none()
             || self.generation_before != generation(self.system, &self.file.resource)
     }
 
-    /// Lets DRBD raise a Consistent disk to UpToDate, which it does only at a handshake.
-    fn become_up_to_date(&self) -> Result<Replica, Message> {
-        let replica = self.read_replica()?;
-        let is_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
-        // Only a peer for which no blocks are marked will do. A handshake between equal generations
-        // drops the marks of blocks that differ.
-        let peer = replica
-            .peers_in_sync()
-            .find(|peer| peer.out_of_sync_kib() == 0);
-        match peer {
-            // While a peer is Primary the resource is in use, so no connection is interrupted.
-            Some(peer) if is_consistent && !replica.peer_is_primary() => {
-                self.reconnect(peer)?;
-                self.read_replica()
-            }
-            _ => Ok(replica.clone()),
-        }
-    }
-
-    /// Keeps the records of rewritten bitmap UUIDs valid after the promotion.
+    /// Keeps this host's notes valid, if it has any from an earlier resync.
     ///
-    /// The bitmap UUID for an absent peer proves that it has not been back. If a resync has
-    /// rewritten that UUID, a stored record says which one the new one stands for. A new generation
-    /// can make the record invalid. So this begins the generation now, instead of leaving that to
-    /// the guest, and saves each record again for it.
-    fn renew_rewritten_uuids(&self) {
-        if self
-            .absent
-            .iter()
-            .all(|peer| peer.rewritten_uuids.is_none())
-        {
+    /// A note may hold only for the generation in which it was saved. The guest's first request
+    /// would begin a new one, and the proof would be lost. So this begins that generation now, and
+    /// saves again each note that has become invalid by it.
+    fn renew_notes(&self) {
+        let has_note = |peer: &AbsentPeer| peer.rewritten_uuids.is_some();
+        if !self.absent_before.iter().any(has_note) {
             return;
         }
         let (system, name) = (self.system, &self.file.resource);
         let now = self.drbd.clone().with_replicas(system);
         begin_generation_if_primary(system, &now, name);
         for peer in now.absent_peers(system, name) {
-            let before = self.absent.iter().find(|before| before.host == peer.host);
-            if let Some(rewritten) = before.and_then(|before| peer.note_after_promotion(before)) {
-                rewritten_uuids::save(system, rewritten);
+            let mut all_before = self.absent_before.iter();
+            if let Some(before) = all_before.find(|before| before.host == peer.host)
+                && let Some(note) = peer.note_after_promotion(before)
+            {
+                rewritten_uuids::save(system, note);
             }
         }
     }
 
+    /// Disconnects from the peer and connects again, which brings about a handshake.
     fn reconnect(&self, peer: &Peer) -> Result<(), Message> {
         connections::reconnect(self.system, &self.file.resource, &peer.name)?;
         self.wait_for(peer, Peer::is_in_sync)
     }
 
-    /// Waits until the peer is ready, or the time is over. The claim checks DRBD in either case.
+    /// Waits until the peer is ready, or the time is over. The latter is no error: the claim checks
+    /// DRBD itself after the promotion.
     fn wait_for(&self, peer: &Peer, is_ready: fn(&Peer) -> bool) -> Result<(), Message> {
         let until = self.system.clock() + HANDSHAKE_TIMEOUT;
         while self.system.clock() < until {
@@ -205,6 +217,7 @@ impl<'a> OtherSurvivors<'a> {
         Ok(())
     }
 
+    /// The resource as the kernel shows it now.
     fn read_replica(&self) -> Result<Replica, Message> {
         let name = &self.file.resource;
         let mut replicas = self.drbd.query_replicas(self.system)?.into_iter();

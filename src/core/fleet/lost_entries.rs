@@ -1,12 +1,18 @@
 //! Detects that a host has lost the table entries or boot configs of its domUs, as after it was
-//! replaced. The other hosts still know them, from its lists and from their own state files.
+//! replaced. The other hosts still know them, and `init --write` restores them from there.
 //!
-//! Throughout, `home` is the host that is examined, and `home_list` is its current list of domUs,
-//! if the caller has it. A list keeps a record even of a domU that was removed on purpose. So a
-//! domU that others attribute to `home`, and of which `home_list` has no record, was lost.
+//! Throughout, `home` is the host that is examined. Two kinds of list of domUs are compared:
 //!
-//! A host *hosts* a domU for `home` if the domU is visiting from there, or was taken over from
-//! there.
+//! * The *own list* of `home` (`own_list`) is the one that it keeps now. The caller can have it
+//!   only if it runs on `home`.
+//! * A *received list* is one that a host has stored from another. What the others have received
+//!   from `home` still has the domUs from before the loss.
+//!
+//! An entry may also be missing because the operator has removed it. The own list tells the two
+//! cases apart. A domU that was removed stays in it, with a record that is marked as removed. But a
+//! host that has lost its files has lost that list too, and its new one has no record of the domU.
+//!
+//! A domU is *kept for* `home` by a host that it visits from there, or that has taken it over.
 
 use super::hosts::Fleet;
 use crate::core::advice::Note;
@@ -20,21 +26,21 @@ use crate::msg;
 use std::collections::BTreeSet;
 
 impl Fleet {
-    /// The problem of a host that lacks entries or boot configs of which the others know.
+    /// The problem that `home` has lost entries, or else that it has lost boot configs.
     pub(crate) fn lost_entries_problem(
         &self,
         home: &Inventory,
-        home_list: Option<&DomuList>,
+        own_list: Option<&DomuList>,
     ) -> Option<HostProblem> {
         // If the host already reports that `init` has to restore its files, that is not repeated.
         if home.problems.iter().any(HostProblem::is_fixed_by_init) {
             return None;
         }
-        let lost = self.domus_with_lost_entry(home, home_list);
+        let lost = self.domus_with_lost_entry(home, own_list);
         if lost.is_empty() {
-            // Lost boot configs can be recognised only with the current list.
-            let home_list = home_list?;
-            return lost_starts_at_boot(&self.no_longer_at_boot(home, home_list));
+            // Lost boot configs can be recognised only with the own list.
+            let own_list = own_list?;
+            return lost_starts_at_boot(&self.domus_with_lost_boot_config(home, own_list));
         }
         let what = msg!(
             "no longer has the entries of its domUs: {}",
@@ -43,38 +49,17 @@ impl Fleet {
         Some(HostProblem::new(what, Some(OwnCommand::InitWrite.as_fix())))
     }
 
-    /// The domUs that `home` has in its table again, but no longer starts at boot. An earlier list,
-    /// which another host still has, says that they started at boot, and `home_list` lacks them.
-    ///
-    /// Once `home_list` has a record of such a domU, the standby that receives it reports the loss
-    /// instead: see `ListedDomu::has_lost_start_at_boot`.
-    fn no_longer_at_boot(&self, home: &Inventory, home_list: &DomuList) -> BTreeSet<&DomuName> {
-        let mut domus = BTreeSet::new();
-        for other in self.inventories() {
-            let sent = other.received_lists.get(&home.host).into_iter();
-            for (domu, list_item) in sent.flat_map(DomuList::current_records) {
-                if list_item.starts_from_boot_folder()
-                    && !home_list.domus.contains_key(domu)
-                    && home.table_entries.iter().any(|entry| entry.domu == *domu)
-                    && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
-                {
-                    domus.insert(domu);
-                }
-            }
-        }
-        domus
-    }
-
-    /// Why a command about the domU fails, if its home has lost its entry.
+    /// The note that `home_name` has lost its entry of this domU, if it has. That explains why a
+    /// command about the domU fails.
     pub(crate) fn lost_entry_note(
         &self,
-        home: &HostName,
+        home_name: &HostName,
         domu: &DomuName,
-        home_list: Option<&DomuList>,
+        own_list: Option<&DomuList>,
     ) -> Option<Note> {
         let mut inventories = self.inventories().into_iter();
-        let home = inventories.find(|inventory| inventory.host.same_host(home))?;
-        if !self.domus_with_lost_entry(home, home_list).contains(domu) {
+        let home = inventories.find(|inventory| inventory.host.same_host(home_name))?;
+        if !self.domus_with_lost_entry(home, own_list).contains(domu) {
             return None;
         }
         let what = msg!("{} has lost its entry of {}.", home.host, domu);
@@ -87,13 +72,11 @@ impl Fleet {
     fn domus_with_lost_entry<'a>(
         &'a self,
         home: &'a Inventory,
-        home_list: Option<&DomuList>,
+        own_list: Option<&DomuList>,
     ) -> BTreeSet<&'a DomuName> {
-        let mut lost = match home_list {
-            Some(home_list) => self.domus_missing_from_list(home, home_list),
-            // Without the list, an entry may have been removed on purpose. So it takes more
-            // evidence that the domU is still wanted.
-            None => self.domus_listed_and_hosted(&home.host),
+        let mut lost = match own_list {
+            Some(own_list) => self.candidates_by_own_list(home, own_list),
+            None => self.candidates_without_own_list(&home.host),
         };
         // Nothing is lost if `home` still has the domU in a file, or another host is its home now.
         lost.retain(|domu| {
@@ -104,31 +87,63 @@ impl Fleet {
         lost
     }
 
-    /// The domUs that other hosts attribute to `home`, and of which `home_list` has no record, not
-    /// even that they were removed.
-    fn domus_missing_from_list<'a>(
+    /// The domUs whose entry may be lost: another host takes `home` for their home, but its own
+    /// list has no record of them, not even that they were removed.
+    fn candidates_by_own_list<'a>(
         &'a self,
         home: &'a Inventory,
-        home_list: &DomuList,
+        own_list: &DomuList,
     ) -> BTreeSet<&'a DomuName> {
         let mut domus = BTreeSet::new();
+        // What the hosts that have answered know of `home`.
         for other in self.inventories() {
-            domus.extend(other.domus_with_entry_in_list_of(&home.host));
+            domus.extend(other.last_known_table_of(&home.host));
             domus.extend(other.domus_hosted_for(&home.host));
         }
-        domus.extend(home.hosted_elsewhere_by_lists());
-        domus.retain(|domu| !home_list.domus.contains_key(*domu));
+        // What other hosts have told `home` in their lists, whether they have answered now or not.
+        domus.extend(home.domus_that_others_keep_for_it());
+        domus.retain(|domu| !own_list.domus.contains_key(*domu));
         domus
     }
 
-    /// The domUs that another host hosts, and whose table entry is in that host's list from `home`.
-    fn domus_listed_and_hosted(&self, home: &HostName) -> BTreeSet<&DomuName> {
+    /// The domUs whose entry may be lost, if the own list is not at hand. Nothing then shows that
+    /// an entry was removed on purpose. So it is not enough that another host has the entry in its
+    /// received list: that host must also keep the domU, which shows that it is still wanted.
+    fn candidates_without_own_list(&self, home: &HostName) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
-            let hosted = other.domus_hosted_for(home);
-            for domu in other.domus_with_entry_in_list_of(home) {
-                // Any takeover counts, because one need not name the home.
-                if hosted.contains(&domu) || other.taken_over.contains_key(domu) {
+            let kept = other.domus_hosted_for(home);
+            for domu in other.last_known_table_of(home) {
+                // The record of a takeover may lack the home, so any takeover of the domU counts.
+                if kept.contains(&domu) || other.taken_over.contains_key(domu) {
+                    domus.insert(domu);
+                }
+            }
+        }
+        domus
+    }
+
+    /// The domUs that used to start at boot on `home`, and now have an entry there, but no boot
+    /// config. That happens if the operator writes the entries of a replaced host by hand.
+    ///
+    /// This covers only the time until the own list has a record of the domU. From then on the
+    /// standby notices the loss when it receives that list (`ListedDomu::has_lost_start_at_boot`).
+    fn domus_with_lost_boot_config(
+        &self,
+        home: &Inventory,
+        own_list: &DomuList,
+    ) -> BTreeSet<&DomuName> {
+        let mut domus = BTreeSet::new();
+        for other in self.inventories() {
+            let Some(received) = other.received_lists.get(&home.host) else {
+                continue;
+            };
+            for (domu, earlier) in received.current_records() {
+                if earlier.starts_from_boot_folder()
+                    && !own_list.domus.contains_key(domu)
+                    && home.table_entries.iter().any(|entry| entry.domu == *domu)
+                    && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
+                {
                     domus.insert(domu);
                 }
             }
@@ -137,9 +152,11 @@ impl Fleet {
     }
 }
 
+// In these methods "this host" is the host of the inventory. `current_records` leaves out the
+// records that are marked as removed.
 impl Inventory {
-    /// The domUs that `home` had in its table, by the last list that it has sent to this host.
-    fn domus_with_entry_in_list_of(&self, home: &HostName) -> Vec<&DomuName> {
+    /// The domUs that `home` had in its table, by the list that this host has received from it.
+    fn last_known_table_of(&self, home: &HostName) -> Vec<&DomuName> {
         let list = self.received_lists.get(home).into_iter();
         list.flat_map(DomuList::current_records)
             .filter(|(_, listed)| listed.entry.is_some())
@@ -147,7 +164,7 @@ impl Inventory {
             .collect()
     }
 
-    /// The domUs that visit this host from `home`, or that it has taken over from there.
+    /// The domUs that this host keeps for `home`: its visitors from there, and its takeovers.
     pub(crate) fn domus_hosted_for(&self, home: &HostName) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for entry in &self.state_entries {
@@ -168,22 +185,15 @@ impl Inventory {
         domus
     }
 
-    /// The domUs that other hosts keep for this one, according to the lists that they have sent. A
-    /// domU with a table entry in one of those lists is left out, since that host is its home now.
-    fn hosted_elsewhere_by_lists(&self) -> Vec<&DomuName> {
+    /// The domUs that other hosts keep for this one, by the lists that it has received from them.
+    fn domus_that_others_keep_for_it(&self) -> Vec<&DomuName> {
+        let lists = || self.received_lists.values();
         let mut domus = Vec::new();
-        for (domu, list_item) in self
-            .received_lists
-            .values()
-            .flat_map(DomuList::current_records)
-        {
-            if let Some(home) = &list_item.home
-                && home.same_host(&self.host)
-                && !self
-                    .received_lists
-                    .values()
-                    .any(|list| list.has_entry(domu))
-            {
+        for (domu, listed) in lists().flat_map(DomuList::current_records) {
+            let home = listed.home.as_ref();
+            let is_kept_for_this_host = home.is_some_and(|home| home.same_host(&self.host));
+            // A host whose list has a table entry for the domU is its home now.
+            if is_kept_for_this_host && !lists().any(|list| list.has_entry(domu)) {
                 domus.push(domu);
             }
         }

@@ -9,19 +9,24 @@
 //! | which hosts have answered | [`AnswerStatus`] | `hosts.rs` |
 //! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host.rs` |
+//! | what all hosts have of it | [`Domu`] | `domu.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
 //! | where it is | [`Location`] | `location.rs` |
+//! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
-//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_diagnosis.rs`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
+//! | whether two Primaries have diverged | [`WriteReach`] | `write_reach.rs` |
+//! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
+//! | whether a host keeps its quorum without others | yes or no | `quorum.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
 //! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal.rs`; its words and advice: `failover_risk.rs` |
 //!
@@ -32,6 +37,7 @@ mod dependents;
 mod diagnosis;
 mod disk_diagnosis;
 mod disk_in_use;
+mod domu;
 mod drbd_column;
 mod failover_risk;
 mod hosts;
@@ -53,6 +59,7 @@ mod severity;
 mod standby;
 mod state_column;
 mod trail;
+mod unseen_hosts;
 mod uplinks;
 mod write_reach;
 
@@ -63,12 +70,12 @@ mod tests;
 
 pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::running_twice_warning;
+pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use hosts::{AnswerStatus, hosts_that_may_have_domus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub use links::links;
 pub(crate) use links::{DrbdLink, is_connected_to_partner, resource_connected_to};
-pub use location::Domu;
 pub(crate) use location::Location;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;

@@ -18,7 +18,7 @@ pub(crate) fn recover_afterwards(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("that is resolved"))
 }
 
-/// The advice for a domU that executes on each of these hosts. Both domains are paused first, so
+/// The advice for a domU that executes on each of these hosts. All domains are paused first, so
 /// that nothing more is written. `recover` then says how to keep one of them.
 pub(crate) fn advice_to_pause_all<'a>(
     domu: &DomuName,
@@ -38,8 +38,8 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
         let command = format!("{} uptime {}", end.toolstack, end.domu);
         Advice::See(command).on(&end.host)
     };
-    // The command names the domU and not its domain id. If it is typed on the wrong host, that id
-    // could belong to another domU.
+    // Both domains have the domU's name, so the command can use that. A domain id could belong to
+    // another domU if the command is typed on the wrong host.
     let destroy = |wrong: &DomuSnapshot| {
         let (tool, domu) = (wrong.toolstack, &wrong.domu);
         let destroy = format!("{tool} destroy {domu}; {}", OwnCommand::Recover(domu));
@@ -61,16 +61,17 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
     ]
 }
 
-/// The advice for a domU that has gone on with a disk that may lack its last writes. The disk on
-/// the source is offered first, because the domU's memory knows of writes that the target's disk
-/// lacks.
+/// The advice for a domU that runs on the target (`there`), although its last writes on the source
+/// (`here`) may not have reached the target's disk.
 ///
-/// `here` is the source and `there` the target, where the domU runs. The advice pauses it, and then
-/// gives two choices, each with one command for either host:
+/// The advice pauses the domU, and then gives two choices, each with one command for either host:
 ///
 /// * Keep the disk here: the target destroys the domain and discards its changes, and the source
 ///   connects and starts the domU anew.
 /// * Keep the disk there: the source discards its changes, and the target connects and unpauses.
+///
+/// The disk here is offered first. With the other one the guest runs on, and believes that it has
+/// written data which that disk lacks.
 pub(super) fn advice_to_choose_disk(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
@@ -79,9 +80,8 @@ pub(super) fn advice_to_choose_disk(
     let (domu, tool, id) = (&here.domu, there.toolstack, domain_id_or_placeholder(there));
     let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
-    // Both choices must be safe to connect. Otherwise the advice is to remove the obstacle first.
-    if let Some(remove_obstacle) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
-        return vec![pause, remove_obstacle, Advice::Then(recover)];
+    if let Some(remove_policies) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
+        return vec![pause, remove_policies, Advice::Then(recover)];
     }
     let disks = SuspectDisks {
         names: suspect_resources,
@@ -115,7 +115,8 @@ pub(super) fn advice_to_choose_disk(
     ]
 }
 
-/// How to remove the first obstacle that keeps either host from discarding its changes, if any.
+/// At a connect, DRBD's `after-sb` policies may discard the very disk that the operator has chosen
+/// to keep. If that can happen with either choice, this returns the advice to remove the policies.
 fn advice_if_discard_is_unsafe(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
@@ -189,7 +190,7 @@ pub(crate) fn advice_to_unpause_or_destroy(end: &DomuSnapshot, domain: &DomainSn
 /// The id of the domain under the domU's own name, or a placeholder if there is none.
 pub(super) fn domain_id_or_placeholder(end: &DomuSnapshot) -> String {
     end.domain_named(DomainNameKind::Plain)
-        .map_or("ID".to_string(), |c| c.domain.id.to_string())
+        .map_or("ID".to_string(), |plain| plain.domain.id.to_string())
 }
 
 /// The command that lets a suspended domain go on under the domU's name. `save -c` saves a domain
@@ -225,8 +226,9 @@ pub(super) fn advice_to_resume_or_restart(
 /// The advice to start the domU from its disk, and then to clean up after the migration. That disk
 /// is only known to be the newest if all replicas are connected.
 pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
+    // If the domU is on a shared resource and writes to none of its own, no role shows where it
+    // runs. Only the other hosts can tell that, and `xl create` does not ask them.
     if here.is_shared_only() {
-        // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
         return vec![recover_afterwards(&here.domu)];
     }
     let is_idle_and_up_to_date = |resource: &ResourceSnapshot| {
@@ -235,10 +237,11 @@ pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
             && replica.is_up_to_date()
             && replica.peers_are_up_to_date()
     };
-    let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date) {
+    let can_start = !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date);
+    let start_or_connect = if can_start {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {
         Advice::Do(msg!("Restore the DRBD connection between its hosts."))
     };
-    vec![first, recover_afterwards(&here.domu)]
+    vec![start_or_connect, recover_afterwards(&here.domu)]
 }

@@ -38,14 +38,14 @@ pub(crate) struct LogicalVolume {
 pub enum MappingFault {
     /// The volume has another size, or lies elsewhere.
     Changed { volume: String },
-    /// No plain volume has the name and the uuid of the mapping.
+    /// No volume in the metadata has both the name and the uuid of the mapping.
     Gone { mapping: String },
     /// Writes would bypass a snapshot that another host has made.
     Snapshot,
     /// The mapping or the metadata could not be read.
     #[serde(rename = "unread")]
     Unreadable { why: String },
-    /// A fault that a later version has sent.
+    /// A fault that a later version has sent. It is described like `Changed`.
     #[serde(other)]
     Unknown,
 }
@@ -59,8 +59,8 @@ impl LogicalVolume {
 }
 
 impl MappingFault {
-    /// Compares the name and the table of a mapping with the volume that has its uuid, if the
-    /// metadata has one. Returns `None` if they agree.
+    /// Compares the name and the table of a mapping with the metadata. `volume` is the volume there
+    /// with the same uuid as the mapping, if there is one. Returns `None` if they agree.
     pub(crate) fn of(
         mapping: &str,
         table: &BTreeSet<VolumeArea>,
@@ -124,7 +124,7 @@ impl MappingFault {
     }
 }
 
-/// Whether a shell takes this name of a volume as it is.
+/// Whether a shell takes this name or path as it is, without quotes.
 pub(super) fn is_shell_safe(name: &str) -> bool {
     name.chars()
         .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))

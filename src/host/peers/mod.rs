@@ -5,7 +5,8 @@
 //! together. A host that shows any sign of life no longer counts as dead.
 //!
 //! There are three kinds of question: for snapshots of certain domUs ([`Peers::ask_all`],
-//! [`Peers::ask_each`]), for inventories, and a *probe*, which only finds out whether a host is up.
+//! [`Peers::ask_each`]), for [`Peers::inventories`], and a [`Peers::probe`], which only finds out
+//! whether a host is up.
 
 mod probe;
 pub(crate) mod signs_of_life;
@@ -103,7 +104,8 @@ impl Peers {
             .find(|snapshot| snapshot.domu == *domu)
     }
 
-    /// Notes what the caller knows of a host without asking it.
+    /// Notes what the caller knows of a host without asking it. Unlike `record_observed_state`,
+    /// this changes no stored declaration.
     pub(crate) fn set_state(&mut self, host: &HostName, state: PeerState) {
         let peer = self.entry(host);
         peer.has_responded |= state.sign_of_life().is_some();
@@ -123,7 +125,8 @@ impl Peers {
             .collect();
         self.ask(system, &questions);
         let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
-        // The table may have this host under another name. Its own answer is left out.
+        // The table may have this very host under another name, so that it has asked itself. That
+        // answer is left out. It has exactly the name `us`.
         snapshots
             .filter(|snapshot| snapshot.host != self.us)
             .cloned()
@@ -234,8 +237,8 @@ impl Peers {
     ) {
         let mut results = reachability(system, &self.us, hosts);
         let witnesses = Vec::from_iter(witnesses);
-        for probe_results in ask_witnesses(system, &self.us, &witnesses, hosts) {
-            results.push((probe_results.host, probe_results.reachability));
+        for result in ask_witnesses(system, &self.us, &witnesses, hosts) {
+            results.push((result.host, result.reachability));
         }
         for host in hosts {
             let mut about_it = results.iter().filter(|(about, _)| about == host);

@@ -1,7 +1,8 @@
 //! Ends a migration without its other host, which counts as dead or has been retired.
 //!
-//! Otherwise the domU could neither migrate nor start at boot until that host is back. If it does
-//! come back, it has the options of drbd.conf after its boot, and recovers its own side.
+//! While a migration is unfinished, its domU can neither migrate nor start at boot. That must not
+//! last until a lost host is back. Only this host's side is cleaned up. If the other one does come
+//! back, its boot has reset DRBD's options to those of drbd.conf, and it recovers its own side.
 
 use super::{RecoveryScope, hosts};
 use crate::core::exit::{CommandResult, failed};
@@ -9,7 +10,7 @@ use crate::core::fleet::DomuOnHost;
 use crate::core::migration::cleanup;
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::Moment;
+use crate::core::status_file::{Moment, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::signs_of_life;
@@ -40,14 +41,7 @@ pub(super) fn end_migration(
         return Ok(None);
     };
     let peer = &entry.host;
-    // A retired host is given up only if the operator has asked for the recovery, and not on behalf
-    // of another command. It will never clean up its side, so any entry with it is ended. A dead
-    // host may come back, so an entry that only waits for its cleanup stays.
-    let loss = if scope == RecoveryScope::Everything && domu_here.is_retired(peer) {
-        PeerLoss::Retired
-    } else if entry.is_unfinished() && counts_as_dead(context, here, peer) {
-        PeerLoss::Dead
-    } else {
+    let Some(loss) = reason_to_give_up(context, here, entry, scope) else {
         return Ok(None);
     };
     session.connect_peer(peer);
@@ -72,8 +66,29 @@ pub(super) fn end_migration(
     Ok(Some(loss))
 }
 
-/// Whether the peer is disconnected and was declared dead, here or on a third host. On the way it
-/// ends the declarations here about hosts that DRBD has been connected to since.
+/// Why the other host of the state entry need not be waited for. `None`: the entry has to stay.
+fn reason_to_give_up(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    entry: &StateEntry,
+    scope: RecoveryScope,
+) -> Option<PeerLoss> {
+    let peer = &entry.host;
+    // A retired host will never clean up its side, so any entry with it is ended. But that is left
+    // to the operator's own `recover`, and not done on behalf of another command.
+    let is_for_operator = scope == RecoveryScope::Everything;
+    if is_for_operator && DomuOnHost::of(here).is_retired(peer) {
+        return Some(PeerLoss::Retired);
+    }
+    // This host has done its part, and the entry only recalls that the peer has yet to do its own.
+    // A dead host may come back for that.
+    if !entry.is_unfinished() {
+        return None;
+    }
+    counts_as_dead(context, here, peer).then_some(PeerLoss::Dead)
+}
+
+/// Whether the peer is disconnected and was declared dead, here or on a third host.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, domu_here) = (context.system, DomuOnHost::of(here));
     if domu_here
@@ -82,6 +97,8 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     {
         return false;
     }
+    // A declaration here no longer holds if DRBD has had contact with its host since. This removes
+    // those from the file, and returns the rest.
     let mut declarations =
         signs_of_life::end_declarations_by_drbd(system, &inspect::drbd_state(system, &here.host));
     if !domu_here.is_declared_dead(peer, &declarations) {
