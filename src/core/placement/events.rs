@@ -307,7 +307,7 @@ fn writes_for_new_host(
 }
 
 /// The writes when the domU runs on a host that was not asked. The takeover here cannot pass to
-/// such a host, but it ends if that is the home. Either its table entry shows that (`has_entry`),
+/// such a host, but it ends if that is the home. Either the list that it has sent shows that,
 /// or the takeover names it as the home.
 fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
     let here = domu.here();
