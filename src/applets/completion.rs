@@ -43,7 +43,8 @@ pub(crate) fn complete(system: &dyn System, applet: &str, argv: &[String]) {
 }
 
 /// The value of `--root DIR` or `--root=DIR` in the words after `--`. They are a command line that
-/// is still being typed, so clap cannot parse them.
+/// is still being typed, so clap cannot parse them. The caller needs it to make the `System` from
+/// which the names are read.
 pub(crate) fn root_option_in(argv: &[String]) -> Option<String> {
     let mut typed = argv.iter().skip_while(|word| *word != "--");
     while let Some(word) = typed.next() {
@@ -111,7 +112,8 @@ fn with_names(command: Command, names: &CompletionNames, wants_options: bool) ->
         .mut_subcommands(|verb| with_names(verb, names, wants_options))
 }
 
-/// Adds the candidates for an argument, which depend on the name of its value in `--help`.
+/// Adds the candidates for an argument, which depend on the name of its value in `--help`. So the
+/// words below must match the `value_name`s in `cli`.
 fn with_values(arg: Arg, names: &CompletionNames) -> Arg {
     let name = match arg.get_value_names() {
         Some([name, ..]) => name.to_string(),

@@ -1,4 +1,5 @@
 use super::*;
+use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Options, Protocol};
 use crate::drbd::testing::recorded;
 
 fn on(name: &str, host: &str) -> ParsedDrbdConf {

@@ -23,8 +23,9 @@ pub(super) struct HandoverGuard<'a> {
     system: &'a dyn System,
     resources: Vec<ResourceName>,
     target: HostName,
-    /// drbd.conf, which is read before the guest stands still.
-    drbd: Result<DrbdState, Message>,
+    /// drbd.conf, which is read before the guest stands still. It has nothing of DRBD's current
+    /// state, which `check` reads.
+    drbd_conf: Result<DrbdState, Message>,
 }
 
 impl<'a> HandoverGuard<'a> {
@@ -38,7 +39,7 @@ impl<'a> HandoverGuard<'a> {
             system,
             resources: resources.to_vec(),
             target: target.clone(),
-            drbd: us.map(|us| inspect::read_drbd_conf(system, &us)),
+            drbd_conf: us.map(|us| inspect::read_drbd_conf(system, &us)),
         }
     }
 
@@ -50,10 +51,11 @@ impl<'a> HandoverGuard<'a> {
 
     /// Reads DRBD's current state. Each resource must be Primary and UpToDate on both hosts.
     fn check(&self) -> Result<(), Message> {
-        let drbd = self.drbd.as_ref().map_err(Message::clone)?;
-        let replicas = drbd.query_replicas(self.system)?;
+        let drbd_conf = self.drbd_conf.as_ref().map_err(Message::clone)?;
+        let replicas = drbd_conf.query_replicas(self.system)?;
         for name in &self.resources {
-            let resource = drbd.replica_without_options(name);
+            // Combine the resource of drbd.conf with the state that the kernel shows now.
+            let resource = drbd_conf.replica_without_options(name);
             let mut resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
             let now = replicas.iter().find(|replica| replica.resource == *name);
             resource.replica = now.cloned().unwrap_or_else(|| Replica::unknown(name));

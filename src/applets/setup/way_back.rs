@@ -32,30 +32,49 @@ enum PeerKeyError {
 }
 
 /// Installs the peer's key, or prints what is left to do.
-pub(super) fn install(context: Context<'_>, args: &SetupArgs, root: &RootLogin<'_>, us: &HostName) {
-    let peer = &args.host;
-    let Err(why) = install_key_of_peer(context, args, root, us) else {
+pub(super) fn install(
+    context: Context<'_>,
+    args: &SetupArgs,
+    root_login: &RootLogin<'_>,
+    us: &HostName,
+) {
+    let Err(why) = install_key_of_peer(context, args, root_login, us) else {
         return;
     };
-    let mut text = msg!("{} cannot log in here yet.", peer);
-    // On the peer, this command shows the line that is missing here.
-    let mut advice = vec![OwnCommand::Setup(us.as_str()).as_fix().on(peer)];
-    match why {
-        PeerKeyError::PeerCommandFailed => {
-            text = msg!("Whether {} can log in here is not known.", peer);
-            advice = vec![OwnCommand::Ping(us.as_str()).as_see().on(peer)];
-        }
-        PeerKeyError::NotWritten(why) => text += msg!("\n  {}: {}", AUTHORIZED_KEYS, why),
-        PeerKeyError::Denied(line) => {
-            if let Some(note) = obstacle_here(context.system, us, line) {
-                text += msg!("\n  {}", note.what);
-                advice = note.advice;
-            }
-        }
-    }
+    let (text, advice) = describe_error(context.system, why, us, &args.host);
+    let indent = 2;
     context
         .console
-        .print_with_advice(To::Err, &text, &advice, 2);
+        .print_with_advice(To::Err, &text, &advice, indent);
+}
+
+/// What to say if the peer's key could not be installed or does not work, and what to advise.
+fn describe_error(
+    system: &dyn System,
+    why: PeerKeyError,
+    us: &HostName,
+    peer: &HostName,
+) -> (Message, Vec<Advice>) {
+    let mut cannot_log_in = msg!("{} cannot log in here yet.", peer);
+    // On the peer, this command shows the line that is missing here.
+    let show_line = OwnCommand::Setup(us.as_str()).as_fix().on(peer);
+    match why {
+        PeerKeyError::PeerCommandFailed => (
+            msg!("Whether {} can log in here is not known.", peer),
+            vec![OwnCommand::Ping(us.as_str()).as_see().on(peer)],
+        ),
+        PeerKeyError::NotWritten(why) => {
+            cannot_log_in += msg!("\n  {}: {}", AUTHORIZED_KEYS, why);
+            (cannot_log_in, vec![show_line])
+        }
+        PeerKeyError::Denied(line) => match obstacle_here(system, us, line) {
+            Some(note) => {
+                cannot_log_in += msg!("\n  {}", note.what);
+                (cannot_log_in, note.advice)
+            }
+            None => (cannot_log_in, vec![show_line]),
+        },
+    }
 }
 
 /// What in the settings of this host's sshd keeps the peer's line from working.
@@ -63,6 +82,7 @@ fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Not
     let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
     let mut note = obstacle.note(us);
     if obstacle.needs_authorized_keys_line() {
+        // The line is printed as it is, like a command, so that it can be pasted.
         note.advice.push(Advice::Do(Message::command(line)));
     }
     Some(note)
@@ -73,19 +93,20 @@ fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Not
 fn install_key_of_peer(
     context: Context<'_>,
     args: &SetupArgs,
-    root: &RootLogin<'_>,
+    root_login: &RootLogin<'_>,
     us: &HostName,
 ) -> Result<(), PeerKeyError> {
     let (system, peer) = (context.system, &args.host);
     // Runs `xen-migrate VERB THIS_HOST` on the peer.
     let run_on_peer = |verb: &str| {
-        let output = root.run_without_prompt(&format!("{} {verb} {us}", program_on_peer(args)));
+        let output =
+            root_login.run_without_prompt(&format!("{} {verb} {us}", program_on_peer(args)));
         output.ok_or(PeerKeyError::PeerCommandFailed)
     };
     if run_on_peer("ping")?.is_success() {
         return Ok(());
     }
-    send_host_key(system, root, us);
+    send_host_key(system, root_login, us);
     let printed = run_on_peer("setup")?.stdout;
     let line = printed
         .lines()
@@ -105,12 +126,13 @@ fn install_key_of_peer(
     Ok(())
 }
 
-/// Adds this host's key to the peer's known_hosts. Without it, ssh there would ask a question.
-fn send_host_key(system: &dyn System, root: &RootLogin<'_>, us: &HostName) {
+/// Adds the host key of this host's sshd to the peer's known_hosts. Without it, ssh there would ask
+/// a question. A failure is ignored, since the `ping` at the end tests the login.
+fn send_host_key(system: &dyn System, root_login: &RootLogin<'_>, us: &HostName) {
     let host_key = system.read(Path::new("/etc/ssh/ssh_host_ed25519_key.pub"));
     if let Some((kind, key)) = plain_key(&String::from_utf8_lossy(&host_key.unwrap_or_default())) {
         let line = format!("{us} {kind} {key}");
-        root.run_without_prompt(&format!(
+        root_login.run_without_prompt(&format!(
             "ssh-keygen -F {us} >&2 || echo '{line}' >>\"$HOME/.ssh/known_hosts\""
         ));
     }

@@ -3,14 +3,14 @@
 //!
 //! For example, hosts A and B each have room for one domU. `web` may go to A or B, and was given A.
 //! If `db` then fits only on A, `web` is moved to B to make room. Only the plan changes: nothing
-//! migrates here.
+//! migrates here. Where a domU belongs for good is another question, for `core/placement`.
 
 use std::cmp::Reverse;
 
 /// A domU that is to be assigned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemoryDemand {
-    /// The domU gets only the memory that the others leave.
+    /// If set, the domU gets only the memory that the others leave.
     pub has_low_priority: bool,
     /// Where it may go, the preferred place first.
     pub options: Vec<MemoryOnHost>,

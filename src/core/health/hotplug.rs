@@ -31,6 +31,7 @@ pub(super) fn check_block_drbd(
         return;
     }
     let fix = facts.fix_on(host, OwnCommand::ReplaceBlockDrbd.to_string());
+    // `block_drbd_is_ours` is `None` for an older release, which has no script of its own.
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",
@@ -38,7 +39,7 @@ pub(super) fn check_block_drbd(
         );
         findings.push(Finding::fault(host, "block-drbd", Note::new(what, [fix])));
     } else if health.block_drbd_is_ours == Some(false) {
-        for what in risks_of_another_script(&users) {
+        for what in risks_of_old_script(&users) {
             findings.push(Finding::warning(
                 host,
                 "block-drbd",
@@ -59,7 +60,7 @@ fn attached_by_script(snapshot: &DomuSnapshot) -> impl Iterator<Item = &Resource
 
 /// What can go wrong with the `block-drbd` of drbd-utils. It promotes whenever DRBD lets it, and
 /// demotes at each reboot, so the risks depend on drbd.conf.
-fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
+fn risks_of_old_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     let (mut stay_down, mut run_twice) = (Vec::new(), Vec::new());
     for snapshot in users {
         let replicas = attached_by_script(snapshot).filter_map(|name| snapshot.replica(name));
@@ -106,7 +107,8 @@ pub(super) fn check_xendomains(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    // An older release does not report on xendomains, so its configs have to tell.
+    // An older release does not report on xendomains. Then a domU counts as started by it if its
+    // config is in the usual folder of xendomains.
     let by_configs = XendomainsSnapshot::inferred_from_configs(&inventory.configs);
     let xendomains = health.xendomains.as_ref().unwrap_or(&by_configs);
     if let Some(file) = &xendomains.saving_set_in {
@@ -129,6 +131,7 @@ fn warn_of_starts_at_boot(
     let host = &inventory.host;
     let is_on_drbd = |config: &&ConfigSummary| config.all_resources().next().is_some();
     for config in inventory.configs.iter().filter(is_on_drbd) {
+        // `starts` has each domU that xendomains starts, with the way to prevent that.
         let Some(fix) = xendomains.starts.get(&config.domu) else {
             continue;
         };
@@ -148,6 +151,7 @@ fn warn_of_starts_at_boot(
             )
         };
         let fix = fix.advice().on(host).as_seen_from(&facts.here.host);
+        // `auto` is the name of this check in `--json`.
         findings.push(Finding::warning(host, "auto", Note::new(what, [fix])));
     }
 }

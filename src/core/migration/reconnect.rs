@@ -21,8 +21,8 @@ pub(crate) struct Reconnect {
     pub taker: HostName,
 }
 
-/// Finds such split brains between each two hosts. `snapshots` has the domU on each of them, and
-/// the resources to look at are those of the first.
+/// Finds such split brains between each two hosts. `snapshots` has the domU on each of them.
+/// The first is that of this host, and only its resources are looked at.
 pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
     let mut found = Vec::new();
     for (position, one) in snapshots.iter().enumerate() {
@@ -33,32 +33,37 @@ pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
     found
 }
 
-/// The reconnects between two hosts, for the resources that the domU has in `local`.
+/// The reconnects between two hosts, for the resources that the domU has on this host, `local`.
+/// This host may be one of the two.
 ///
 /// The disks of a guest belong together. So a host takes data only if it has no changes on any of
 /// them: else a person may still choose its disks, and needs them all.
 fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
-    let mut own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
-    own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
+    let mut disconnected_own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
+    disconnected_own
+        .retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
     // A resource that allows two Primaries can be in `replicas` and in `shared_replicas`. It then
     // counts as the domU's own.
-    let shared = local.shared_replicas.iter().filter(|resource| {
+    let disconnected_shared = local.shared_replicas.iter().filter(|resource| {
         local.replica(&resource.replica.resource).is_none()
             && is_pair_disconnected(resource, one, other)
     });
-    let own_and_shared: Vec<&ResourceSnapshot> = own.iter().copied().chain(shared).collect();
+    let mut all_disconnected = disconnected_own.clone();
+    all_disconnected.extend(disconnected_shared);
     let either_way = |disconnected: &[&ResourceSnapshot]| {
         safe_reconnects(disconnected, one, other)
             .or_else(|| safe_reconnects(disconnected, other, one))
     };
     // If the shared resources cannot be reconnected, the domU's own ones still may be.
-    either_way(&own_and_shared)
-        .or_else(|| either_way(&own))
+    either_way(&all_disconnected)
+        .or_else(|| either_way(&disconnected_own))
         .unwrap_or_default()
 }
 
-/// Whether a shared resource of only these two hosts is StandAlone on either. Its bitmap has the
-/// writes of all its guests, so it is a proof for the other guests too.
+/// Whether a shared resource of only these two hosts is StandAlone on either.
+///
+/// Other domUs lie on such a resource too. They need no check of their own: the bitmap records the
+/// writes of all of them, so an empty one proves that none of them loses anything.
 fn is_pair_disconnected(
     local_replica: &ResourceSnapshot,
     one: &DomuSnapshot,
@@ -75,13 +80,13 @@ fn is_pair_disconnected(
 
 /// The reconnects of all these resources in one direction; `None` if any of them is not safe.
 fn safe_reconnects(
-    replicas: &[&ResourceSnapshot],
+    local_replicas: &[&ResourceSnapshot],
     keeper: &DomuSnapshot,
     taker: &DomuSnapshot,
 ) -> Option<Vec<Reconnect>> {
-    replicas
+    local_replicas
         .iter()
-        .map(|resource| safe_reconnect(resource, keeper, taker))
+        .map(|local_replica| safe_reconnect(local_replica, keeper, taker))
         .collect()
 }
 
@@ -93,10 +98,13 @@ fn safe_reconnect(
 ) -> Option<Reconnect> {
     let name = &local_replica.replica.resource;
     let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
-    // It must be certain which connection of the keeper leads to the taker.
-    keeper_replica.peer_towards(&taker.host)?;
+    // The keeper must have complete data, and it must be certain which of its connections leads to
+    // the taker.
     let is_keeper_sound = keeper.read_errors.is_empty() && can_be_sync_source(keeper_replica);
-    if !is_keeper_sound || !has_nothing_to_lose(taker, taker_replica, &keeper.host) {
+    if !is_keeper_sound || keeper_replica.peer_towards(&taker.host).is_none() {
+        return None;
+    }
+    if !has_nothing_to_lose(taker, taker_replica, &keeper.host) {
         return None;
     }
     // `may_connect` decides every discard. It needs the taker's `after-sb` policies, which an older
@@ -132,26 +140,28 @@ pub(crate) fn can_be_sync_source(resource: &ResourceSnapshot) -> bool {
         })
 }
 
-/// Whether the host of `end` can give up its data: it has no domain of the domU, and its replica
-/// has no changes that `keeper` lacks.
+/// Whether `taker` can give up its data: it has no domain of the domU, and its replica is Secondary
+/// with an empty bitmap for `keeper`.
 pub(crate) fn has_nothing_to_lose(
-    end: &DomuSnapshot,
-    resource: &ResourceSnapshot,
+    taker: &DomuSnapshot,
+    replica: &ResourceSnapshot,
     keeper: &HostName,
 ) -> bool {
-    let disk = LinkEnd::from_snapshot(&end.host, resource, resource.peer_towards(keeper));
-    end.domains.is_empty() && end.read_errors.is_empty() && !disk.may_have_changes()
+    let taker_end = LinkEnd::from_snapshot(&taker.host, replica, replica.peer_towards(keeper));
+    taker.domains.is_empty() && taker.read_errors.is_empty() && !taker_end.may_have_changes()
 }
 
 impl ResourceSnapshot {
     /// The connection to that host. `None` unless it is certain which connection leads there.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
-        // `links_towards` returns all links if none is known to lead there. A single one counts
-        // unless it is known to lead to another host. On DRBD 8 it has no name, and always counts.
-        match &self.links_towards(host)[..] {
-            [link] if !link.has_connection_name() || link.may_lead_to(host) => link.peer,
-            _ => None,
-        }
+        // These are the links that are known to lead there, or all links if none is.
+        let candidates = self.links_towards(host);
+        let [link] = &candidates[..] else {
+            return None;
+        };
+        // DRBD 8 has only one connection, without a name, so that is always the right one.
+        let leads_elsewhere = link.has_connection_name() && !link.may_lead_to(host);
+        if leads_elsewhere { None } else { link.peer }
     }
 
     /// How much was written here without that host, in KiB.

@@ -20,7 +20,8 @@ pub(crate) struct Route<'a> {
     pub hosts: Vec<HostName>,
     /// The domU's entry in the table. `None` for a visitor that can only go back.
     pub entry: Option<&'a TableEntry>,
-    /// A visitor's home and the host that it came from, then the fallback hosts of a takeover.
+    /// For a visitor: its home, and the host that it came from. For a domU that was taken over: its
+    /// home, and the other hosts with its disks. Empty for a domU at home.
     way_back: Vec<HostName>,
 }
 
@@ -34,22 +35,15 @@ impl<'a> Route<'a> {
         state_entry: Option<&StateEntry>,
         fallback_hosts: &[HostName],
     ) -> Option<Route<'a>> {
-        let mut way_back = Vec::new();
-        if let Some(visit) =
-            state_entry.filter(|state_entry| state_entry.state == MigrationState::Visiting)
-        {
-            way_back.push(visit.home_for(us).clone());
-            add_host(&mut way_back, &visit.host);
-        }
-        for host in fallback_hosts {
-            add_host(&mut way_back, host);
-        }
-        // A visitor can have an entry that was copied from its home, and that names this host. Such
-        // an entry is not used. Without a way back there is no other route, so the entry stays, and
-        // the precheck refuses a migration to this host.
-        let names_this_host =
-            |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
-        let entry = entry.filter(|entry| way_back.is_empty() || !names_this_host(entry));
+        let way_back = way_back(us, state_entry, fallback_hosts);
+        // A visitor can have an entry that was copied from its home, and so names this host as a
+        // target. The way back replaces such an entry. If there is no way back, the entry is kept,
+        // and the precheck refuses a migration to this host.
+        let is_replaced = entry.is_some_and(|entry| {
+            let names_this_host = entry.hosts.iter().any(|host| host.same_host(us));
+            names_this_host && !way_back.is_empty()
+        });
+        let entry = if is_replaced { None } else { entry };
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
         // If the domU is away already, the host that it went to comes first, so that a repeated
         // `migrate` finds it running there.
@@ -85,16 +79,35 @@ impl<'a> Route<'a> {
         toolstack: Toolstack,
         transfer: Transfer,
     ) -> Result<CheckedOptions, BadOption> {
-        let usual =
+        let defaults =
             || migrate_options::check(toolstack, &migrate_options::default_options(toolstack));
         let Some(entry) = self.entry else {
-            return usual();
+            return defaults();
         };
         match migrate_options::check(toolstack, &entry.options) {
-            Err(_) if transfer == Transfer::Cold => usual(),
+            Err(_) if transfer == Transfer::Cold => defaults(),
             checked => checked,
         }
     }
+}
+
+/// The hosts of [`Route::way_back`], in order of preference.
+fn way_back(
+    us: &HostName,
+    state_entry: Option<&StateEntry>,
+    fallback_hosts: &[HostName],
+) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    if let Some(visit) = state_entry.filter(|entry| entry.state == MigrationState::Visiting) {
+        // The host that it came from is also its home, unless it was forwarded from there.
+        let (home, came_from) = (visit.home_for(us), &visit.host);
+        hosts.push(home.clone());
+        add_host(&mut hosts, came_from);
+    }
+    for host in fallback_hosts {
+        add_host(&mut hosts, host);
+    }
+    hosts
 }
 
 impl Migration {
@@ -106,6 +119,7 @@ impl Migration {
         transfer: Transfer,
         now: Moment,
     ) -> Migration {
+        // The state entry of a visitor. Its `host` is the one that the domU came from.
         let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
         // The domU's home is the first of these three that applies. If none does, it is the source,
         // for which `Migration::home` is `None`.
@@ -114,8 +128,9 @@ impl Migration {
         // 2. The host that asks for the domU, even if the state file here does not say so: the domU
         //    may have been started here at boot or by hand.
         let home_by_request = is_reverse.then_some(to);
-        // 3. The home that a takeover names. If it names none, the target counts as the home and
-        //    the domU leaves no entry, because a state file cannot say that a home is unknown.
+        // 3. The home that a takeover names. A takeover may name none, but a state entry cannot say
+        //    that the home is unknown. So the target then counts as the home, and the domU arrives
+        //    as if it came home, without leaving an entry.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
         let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
@@ -126,6 +141,8 @@ impl Migration {
                 .or(home_by_takeover)
                 .cloned(),
             came_from: visit.map(|entry| entry.host.clone()),
+            // The resources that the cleanup has to look after: those for which a live migration
+            // allows two Primaries, or all that a cold move hands over.
             affected_resources: match transfer {
                 Transfer::Live => plan::resources_needing_dual_primary(source),
                 Transfer::Cold => resources_of(&source.disks).into_iter().cloned().collect(),

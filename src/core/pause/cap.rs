@@ -1,6 +1,8 @@
 //! Calculates the caps with which a migration slows a guest, and records them so that the guest's
 //! own cap can be restored. A cap of Xen's scheduler is how much of one processor a domain may use,
 //! in percent. 0 is no cap.
+//!
+//! `host/act/cap.rs` sets the caps, and saves the [`CapRecord`] in a file before each change.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -18,8 +20,8 @@ pub(crate) enum Scheduler {
 /// to a tenth longer.
 const CREDIT_STALL_AT_ONE_PERCENT: f64 = 3.5;
 
-/// With this cap for each vCPU, credit2 can give every vCPU its least quota of 500 µs in each
-/// period.
+/// By default, credit2 hands out a capped domain's CPU time anew every 10 ms, in slices of at least
+/// 500 µs. With this cap for each vCPU, there is a slice for every one of them each time.
 const CREDIT2_FAIR_PERCENT: f64 = 5.0;
 
 /// Below this cap for each vCPU, credit2 starved some of them for many seconds on real Xen.
@@ -35,6 +37,8 @@ impl Scheduler {
             Scheduler::Credit => under_credit,
             // A single vCPU gets every turn, so it waits for 50 ms at most.
             Scheduler::Credit2 if vcpus <= 1 => 1.0,
+            // Credit2 was measured to stall no longer than credit, until it starves vCPUs. So the
+            // same cap will do, but not one that starves, and none above the fair one is needed.
             Scheduler::Credit2 => under_credit.clamp(CREDIT2_LEAST_PERCENT, CREDIT2_FAIR_PERCENT),
         };
         (per_vcpu * f64::from(vcpus.max(1))).ceil() as u32
@@ -47,7 +51,8 @@ pub(crate) struct Slowdown {
     pub cap: u32,
     /// The share of its speed that the guest keeps with this cap, from 0 to 1.
     pub speed_share: f64,
-    /// The speed that it would keep at the lowest cap allowed, in percent.
+    /// The speed that it would keep at the lowest cap allowed. This one is in percent, like the
+    /// speeds that the pause controller asks for, to which it is the lower limit.
     pub least_percent: u32,
 }
 
@@ -70,25 +75,27 @@ pub(crate) struct CapRecord {
 }
 
 impl CapRecord {
-    /// Whether `cap`, which the domain `id` has now, was left behind by the migration. A guest
-    /// keeps its cap when it reboots under a new id, so `is_lifted` counts only for the id that was
-    /// slowed.
+    /// Whether `cap`, which the domain `id` has now, was left behind by the migration.
+    ///
+    /// A guest that reboots gets a new id, and takes its cap along. So the new domain can have the
+    /// migration's cap although that was lifted from the old one.
     pub(crate) fn is_leftover_cap(&self, id: u32, cap: u32) -> bool {
         let has_own_cap_back = self.is_lifted && self.id == id;
         !has_own_cap_back && cap != self.original_cap && self.migration_caps.contains(&cap)
     }
 
-    /// Notes a cap before it is set. The two before it are kept, because a guest that is rebooting
-    /// may take one of them along.
+    /// Notes a cap before it is set. A guest that is rebooting may take an earlier cap along to its
+    /// new domain. So the last two stay in the record, and are still recognised as the migration's.
     pub(crate) fn note_next_cap(&mut self, cap: u32) {
-        self.migration_caps
-            .drain(..self.migration_caps.len().saturating_sub(2));
+        let too_old = self.migration_caps.len().saturating_sub(2);
+        self.migration_caps.drain(..too_old);
         self.migration_caps.push(cap);
     }
 
-    /// The cap that leaves the guest this percent of its speed, but not below `lowest_cap`, and
-    /// never above its own.
+    /// The cap that leaves the guest `percent` of its speed, from 0 to 100. It is raised to
+    /// `lowest_cap` if need be, but never above the guest's own cap.
     pub(crate) fn slowdown(&self, percent: u32, lowest_cap: u32) -> Slowdown {
+        // 0 means that the guest has no cap of its own.
         let own_cap = if self.original_cap == 0 {
             u32::MAX
         } else {

@@ -1,10 +1,15 @@
 //! Builds the [`Inventory`] of this host: the summary of its domUs from which commands such as
 //! `status` and `check` work, here or on a peer that asks for it.
+//!
+//! An inventory may be limited to some domUs, its *scope*. `scope_filter.rs` tells what belongs to
+//! them. `other_hosts.rs` finds the hosts that this one has to do with.
 
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::inventory::*;
+mod other_hosts;
+mod scope_filter;
+
+use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
 use crate::core::migrate_tab::TableEntry;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::status_file::{Moment, StateFile};
 use crate::host::context::Context;
@@ -14,57 +19,19 @@ use crate::host::store::domu_lock;
 use crate::host::store::domu_notes;
 use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
 use crate::system::System;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use other_hosts::peers_with_unknown_role;
+use scope_filter::ScopeFilter;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-/// The hotplug script of drbd-utils before 9.31.
+pub(crate) use other_hosts::peers;
+
+/// The hotplug script for `drbd:` disks, for the modules that inspect it. It may be ours, or that
+/// of drbd-utils, which had one until 9.31 dropped it.
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
-/// Tells which domUs, domains and resources belong in the inventory for a scope.
-struct ScopeFilter<'a> {
-    scope: &'a InventoryScope,
-    /// The domUs that are included although the scope does not name them: see [`users_of_disks`].
-    users_of_disks: Vec<DomuName>,
-    /// The resources of the included domUs: those in their configs, and those the asker knows.
-    resources: HashSet<ResourceName>,
-}
-
-impl<'a> ScopeFilter<'a> {
-    fn new(
-        host_state: &HostState,
-        all_configs: &[ConfigSummary],
-        scope: &'a InventoryScope,
-    ) -> Self {
-        let known_to_asker = scope.domus.iter().flat_map(|(_, resources)| resources);
-        let mut filter = ScopeFilter {
-            scope,
-            users_of_disks: users_of_disks(host_state, all_configs, scope),
-            resources: known_to_asker.cloned().collect(),
-        };
-        for config in all_configs {
-            if filter.has_domu(&config.domu) {
-                filter.resources.extend(config.all_resources().cloned());
-            }
-        }
-        filter
-    }
-
-    fn has_domu(&self, domu: &DomuName) -> bool {
-        self.scope.includes(domu) || self.users_of_disks.contains(domu)
-    }
-
-    fn has_domain(&self, name: &str) -> bool {
-        // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
-        name == "(null)" || domu_of(name).is_some_and(|domu| self.has_domu(&domu))
-    }
-
-    fn has_resource(&self, name: &ResourceName) -> bool {
-        let is_for_all_domus = self.scope.domus.is_empty();
-        is_for_all_domus || self.resources.contains(name)
-    }
-}
-
 /// The inventory of this host, limited to the domUs of `scope`. `asker` is the peer that has asked
-/// for it. DRBD's metadata is read only for the resources that `is_wanted` accepts.
+/// for it. Reading DRBD's metadata runs a program for each disk, so it is read only for the
+/// resources that `wants_metadata` accepts.
 ///
 /// The fields that only some commands need are left empty, and `crate::fleet` adds them.
 pub(crate) fn take_inventory(
@@ -72,12 +39,13 @@ pub(crate) fn take_inventory(
     host_state: HostState,
     scope: &InventoryScope,
     asker: Option<&HostName>,
-    is_wanted: impl Fn(&ResourceName) -> bool,
+    wants_metadata: impl Fn(&ResourceName) -> bool,
 ) -> Result<Inventory, InspectError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
     let filter = ScopeFilter::new(&host_state, &configs, scope);
     configs.retain(|c| filter.has_domu(&c.domu));
+    // The further facts that only `check` asks for.
     let health = if scope.health {
         Some(health::inspect(
             context,
@@ -93,12 +61,14 @@ pub(crate) fn take_inventory(
     // Gather the facts that need the whole `host_state`.
     let peers = peers(&host_state);
     let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
-    let needs_metadata = |name: &ResourceName| filter.has_resource(name) && is_wanted(name);
+    let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
+    // The hosts that were declared dead, each with the disks for which that still counts.
     let dead_hosts = host_state
         .drbd
         .valid_dead_declarations(system, needs_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));
+    // The disks that DRBD calls only Consistent, although no absent host has newer data.
     let resources = host_state
         .drbd
         .replicas
@@ -108,6 +78,8 @@ pub(crate) fn take_inventory(
         .filter(|name| needs_metadata(name) && host_state.drbd.has_newest_data(system, name))
         .cloned()
         .collect();
+    // The guests that run here on a shared resource which is not connected. The advice for a split
+    // brain must spare them.
     let is_shared = |name: &ResourceName| {
         configs
             .iter()
@@ -133,6 +105,7 @@ pub(crate) fn take_inventory(
         ..
     } = host_state;
     let (busy_domus, receiving) = locked_domus(system, &status_file, &configs);
+    // Domain 0 is this host itself.
     domains.retain(|d| d.id != 0 && filter.has_domain(&d.name));
     drbd.replicas.retain(|r| filter.has_resource(&r.resource));
     drbd.conf
@@ -152,6 +125,7 @@ pub(crate) fn take_inventory(
     Ok(Inventory {
         marks,
         stalled_resyncs,
+        // A stop mark is among the domU's notes, so it is damaged if those cannot be read.
         damaged_marks: domu_notes::read_errors(system, configs.iter().map(|config| &config.domu)),
         dead_hosts,
         taken_over,
@@ -204,31 +178,7 @@ fn domus_awaiting_autostart(system: &dyn System, configs: &[ConfigSummary]) -> V
         .collect()
 }
 
-/// The domUs outside the scope that run here on the disks of a domU in it, as after a domU was
-/// renamed. Without them, the disks would seem to be Primary for no reason.
-fn users_of_disks(
-    host_state: &HostState,
-    configs: &[ConfigSummary],
-    scope: &InventoryScope,
-) -> Vec<DomuName> {
-    // No domU is outside a scope of all domUs. An inventory for `check` keeps to the domUs that are
-    // checked, and has a snapshot of each.
-    if scope.domus.is_empty() || scope.health {
-        return Vec::new();
-    }
-    let (asked, others): (Vec<&ConfigSummary>, Vec<&ConfigSummary>) = configs
-        .iter()
-        .partition(|config| scope.includes(&config.domu));
-    let disks: HashSet<&ResourceName> = asked.iter().flat_map(|config| &config.resources).collect();
-    others
-        .into_iter()
-        .filter(|config| config.resources.iter().any(|name| disks.contains(name)))
-        .filter(|config| host_state.has_domain(&config.domu))
-        .map(|config| config.domu.clone())
-        .collect()
-}
-
-/// The domUs that a process works on, and those of them that are only being received.
+/// Two lists: the domUs that a process works on, and those of them that are only being received.
 fn locked_domus(
     system: &dyn System,
     status_file: &StateFile,
@@ -249,68 +199,4 @@ fn locked_domus(
         }
     }
     (busy, receiving)
-}
-
-/// The other hosts of the table, of the state file and of drbd.conf.
-pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    for host in host_state
-        .table
-        .entries
-        .iter()
-        .flat_map(|entry| &entry.hosts)
-    {
-        add_host(&mut hosts, host);
-    }
-    for entry in &host_state.status_file.state_entries {
-        for host in [&entry.host]
-            .into_iter()
-            .chain(&entry.home)
-            .chain(&entry.previous_host)
-        {
-            add_host(&mut hosts, host);
-        }
-    }
-    for host in host_state
-        .drbd
-        .peer_names()
-        .filter_map(|name| name.parse().ok())
-    {
-        add_host(&mut hosts, &host);
-    }
-    hosts.retain(|host| !host.same_host(&host_state.host));
-    hosts
-}
-
-/// The pairs of a resource and a host of drbd.conf for which the kernel does not show whether that
-/// host uses the resource. That is so if the resource is down or has no connection to that host, or
-/// if DRBD 8 shows one peer without a name that is not Secondary. The host is `None` if drbd.conf
-/// does not name it.
-fn peers_with_unknown_role(
-    configured: &[ResourceConfig],
-    replicas: &[Replica],
-) -> Vec<(ResourceName, Option<String>)> {
-    let replicas: HashMap<_, _> = replicas
-        .iter()
-        .map(|replica| (&replica.resource, replica))
-        .collect();
-    let is_attributable = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
-    let mut pairs = Vec::new();
-    for config in configured {
-        let unknown_peers = match replicas.get(&config.resource) {
-            Some(replica) if replica.peers.iter().all(is_attributable) => {
-                config.peers_missing_in_kernel(replica)
-            }
-            _ => config.peers.iter().collect(),
-        };
-        for peer in unknown_peers {
-            if peer.hosts.is_empty() {
-                pairs.push((config.resource.clone(), None));
-            }
-            for host in &peer.hosts {
-                pairs.push((config.resource.clone(), Some(host.clone())));
-            }
-        }
-    }
-    pairs
 }

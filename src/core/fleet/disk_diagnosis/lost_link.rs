@@ -1,0 +1,149 @@
+//! Diagnoses a *lost link*: one that is neither Connected nor StandAlone, so that DRBD keeps trying
+//! to connect it. There are three questions: whether to report it for this host, what it means for
+//! the domU, and how to fix it.
+
+use crate::core::drbd::Connection;
+use crate::core::fleet::hosts::AnswerStatus;
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::location::{Domu, Location};
+use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
+
+impl<'a> Domu<'a> {
+    /// The problem of a lost link. `None` if it is reported elsewhere.
+    pub(super) fn lost_link_problem(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> Option<Problem> {
+        if self.is_lost_link_reported_elsewhere(on, disk, link) {
+            return None;
+        }
+        // The kernel shows a state for every lost link, such as `Connecting`.
+        let connection = link.connection()?;
+        Some(Problem::NotConnected {
+            peer: PeerName::of(link),
+            effect: self.lost_link_effect(on, disk, link, connection),
+            fix: self.lost_link_fix(on, disk, link),
+        })
+    }
+
+    /// Whether the host at the other end is reported instead.
+    fn is_lost_link_reported_elsewhere(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> bool {
+        let Some(host) = link.host() else {
+            return false;
+        };
+        match self.answer_status(host) {
+            // That host is the problem, and is reported once for all domUs.
+            AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => true,
+            // If both ends see the link as lost, only one of them reports it.
+            AnswerStatus::Answered => self.on(host).is_some_and(|other| {
+                is_trying_to_reach(other, on, disk)
+                    && self.reporting_rank(other) < self.reporting_rank(on)
+            }),
+            AnswerStatus::NotAsked => false,
+        }
+    }
+
+    /// What the lost link means for the domU on this host.
+    fn lost_link_effect(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+        connection: &Connection,
+    ) -> LinkEffect {
+        // That peer has no disk, so no replica misses any writes.
+        if link.is_diskless {
+            return LinkEffect::Other;
+        }
+        // The guest writes here. What matters is whether a second disk still gets the writes.
+        if on.running_domain().is_some() {
+            return match disk.second_up_to_date_link() {
+                Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
+                None => LinkEffect::NotReplicated(connection.clone()),
+            };
+        }
+        let is_away_by_state_file = on.sent_to().is_some();
+        if self.is_missing_from_its_home(on) && !is_away_by_state_file {
+            return LinkEffect::NotAtHome;
+        }
+        LinkEffect::Other
+    }
+
+    /// What to advise for a lost link that is reported for this host.
+    fn lost_link_fix(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> LinkFix {
+        if let Some(host) = link.host()
+            && self.answer_status(host) == AnswerStatus::Answered
+        {
+            return match self.on(host) {
+                // The other host does not even try to connect, so it has a problem of its own.
+                Some(other) if !is_trying_to_reach(other, on, disk) => LinkFix::Nothing,
+                // Both hosts are up, so the fault is between them.
+                _ => LinkFix::RepairLink,
+            };
+        }
+        // Nothing is known of the other host, so it may have died with the domU.
+        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) {
+            LinkFix::Failover
+        } else {
+            LinkFix::Nothing
+        }
+    }
+
+    /// Whether this host is the domU's home and has no domain of it, and neither a migration in
+    /// flight nor a `stop` explains that.
+    fn is_missing_from_its_home(&self, on: &DomuOnHost<'a>) -> bool {
+        on.is_home()
+            && on.domains.is_empty()
+            && !on.has_migration_in_flight()
+            && !self.is_kept_off()
+    }
+
+    /// Whether the domU may have run on the host at the other end of this link.
+    fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
+        match &self.location {
+            Location::ByStateFile(host) => {
+                // The state file can have a host under another name than drbd.conf. So if only one
+                // unseen host can have the domU, the names are not compared.
+                link.may_lead_to(host) || self.possible_unseen_hosts().len() == 1
+            }
+            Location::Unknown(_) => true,
+            // A domain or a Primary shows where the domU is, or it is known to be on no host.
+            Location::On(..)
+            | Location::RunningTwice(_)
+            | Location::PrimaryOn(_)
+            | Location::OnlyLeftoverDomain(_)
+            | Location::Stopped
+            | Location::NotFound => false,
+        }
+    }
+
+    /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
+    /// The host that runs the domU comes first, then its home, then the others in their order.
+    fn reporting_rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
+        let position = self.hosts.iter().position(|host| host.host == on.host);
+        (on.running_domain().is_none(), !on.is_home(), position)
+    }
+}
+
+/// Whether `other` is trying to connect its replica of `disk` to the host of `on`.
+fn is_trying_to_reach(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
+    other.disk(disk.name()).is_some_and(|other_disk| {
+        other_disk
+            .links
+            .iter()
+            .any(|link| link.is_trying_to_connect() && link.may_lead_to(on.host))
+    })
+}

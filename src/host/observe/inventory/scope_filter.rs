@@ -1,0 +1,77 @@
+//! Tells what belongs in an inventory that is limited to some domUs.
+//!
+//! `scope.domus` has those domUs, each with the resources that the asking host knows of it. If it
+//! is empty, the inventory is for all domUs.
+
+use crate::core::inventory::{ConfigSummary, InventoryScope, domu_of};
+use crate::core::names::{DomuName, ResourceName};
+use crate::host::observe::inspect::HostState;
+use std::collections::HashSet;
+
+/// Tells which domUs, domains and resources belong in the inventory for a scope.
+pub(super) struct ScopeFilter<'a> {
+    scope: &'a InventoryScope,
+    /// The domUs that are included although the scope does not name them: see [`users_of_disks`].
+    users_of_disks: Vec<DomuName>,
+    /// The resources of the included domUs: those in their configs, and those the asker knows.
+    resources: HashSet<ResourceName>,
+}
+
+impl<'a> ScopeFilter<'a> {
+    pub(super) fn new(
+        host_state: &HostState,
+        all_configs: &[ConfigSummary],
+        scope: &'a InventoryScope,
+    ) -> Self {
+        let known_to_asker = scope.domus.iter().flat_map(|(_, resources)| resources);
+        let mut filter = ScopeFilter {
+            scope,
+            users_of_disks: users_of_disks(host_state, all_configs, scope),
+            resources: known_to_asker.cloned().collect(),
+        };
+        for config in all_configs {
+            if filter.has_domu(&config.domu) {
+                filter.resources.extend(config.all_resources().cloned());
+            }
+        }
+        filter
+    }
+
+    pub(super) fn has_domu(&self, domu: &DomuName) -> bool {
+        self.scope.includes(domu) || self.users_of_disks.contains(domu)
+    }
+
+    pub(super) fn has_domain(&self, name: &str) -> bool {
+        // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
+        name == "(null)" || domu_of(name).is_some_and(|domu| self.has_domu(&domu))
+    }
+
+    pub(super) fn has_resource(&self, name: &ResourceName) -> bool {
+        let is_for_all_domus = self.scope.domus.is_empty();
+        is_for_all_domus || self.resources.contains(name)
+    }
+}
+
+/// The domUs outside the scope that run here on the disks of a domU in it, as after a domU was
+/// renamed. Without them, the disks would seem to be Primary for no reason.
+fn users_of_disks(
+    host_state: &HostState,
+    configs: &[ConfigSummary],
+    scope: &InventoryScope,
+) -> Vec<DomuName> {
+    // No domU is outside a scope of all domUs. An inventory for `check` (`scope.health`) keeps to
+    // the domUs that are checked, and has a snapshot of each.
+    if scope.domus.is_empty() || scope.health {
+        return Vec::new();
+    }
+    let (asked, others): (Vec<&ConfigSummary>, Vec<&ConfigSummary>) = configs
+        .iter()
+        .partition(|config| scope.includes(&config.domu));
+    let disks: HashSet<&ResourceName> = asked.iter().flat_map(|config| &config.resources).collect();
+    others
+        .into_iter()
+        .filter(|config| config.resources.iter().any(|name| disks.contains(name)))
+        .filter(|config| host_state.has_domain(&config.domu))
+        .map(|config| config.domu.clone())
+        .collect()
+}
