@@ -56,11 +56,12 @@ pub(super) fn remaining_domains(
     let mut found: Vec<RemainingDomain> = Vec::new();
     for domain in &host_state.domains {
         let is_dom0 = domain.id == 0;
+        // `xl list` shows `(null)` for a domain without a name, such as one that is torn down.
         let is_being_destroyed = domain.state.dying || domain.name == "(null)";
         if is_dom0 || is_being_destroyed {
             continue;
         }
-        let Some(remaining) = remaining_domain(domain, state_entries, &known_domus) else {
+        let Some(remaining) = classify_domain(domain, state_entries, &known_domus) else {
             continue;
         };
         // A domU that `migrate ALL` includes is no stub domain, whatever it is called.
@@ -83,9 +84,9 @@ pub(super) fn remaining_domains(
     found
 }
 
-/// Describes a domain. `None` for the old domain of a domU that migrates or has migrated away.
+/// How a domain counts. `None` for the old domain of a domU that migrates or has migrated away.
 /// `known_domus` are those in the table, and those that this host has taken over.
-fn remaining_domain(
+fn classify_domain(
     domain: &Domain,
     state_entries: &[StateEntry],
     known_domus: &[DomuName],

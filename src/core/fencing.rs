@@ -1,16 +1,20 @@
 //! The answer to DRBD when it has lost a peer and runs its handler `fence-peer` (drbd.conf(5)).
 //!
-//! The answer decides whose data is used from then on, so what is unknown permits nothing. The
-//! one exception is a Primary with suspended writes that is in no cluster: it needs no proof.
+//! DRBD runs the handler on a Primary that has lost the peer, and on a Secondary that is about to
+//! be promoted without it. The answer is an exit code, [`FenceExit`]. It decides whose data is used
+//! from then on, so as a rule what is unknown permits nothing.
 //!
 //! The handler asks the peer for the state of its data, which the peer judges with [`data_state`],
 //! and asks Pacemaker whether the peer is down. From these facts, a [`LostPeer`], [`next_step`]
 //! decides whether to answer DRBD or to wait and look again.
 //!
-//! Before a Primary in a cluster goes on without a peer whose data may still look good, it writes a
-//! *note* in the cluster that this data is outdated. Only if the peer is down does it go on without
-//! the note, after [`NOTE_DEADLINE`]. The handler of a Secondary that finds such a note about its
-//! own host permits a promotion only if the peer answers that its data is outdated or inconsistent.
+//! # The note in the cluster
+//!
+//! Suppose that a Primary in a cluster goes on alone. The peer's DRBD may still call its own data
+//! UpToDate, and the cluster might later start the domU there, from old data. So the Primary first
+//! writes a *note* in the cluster that the peer's data is outdated. A Secondary that finds such a
+//! note about itself is promoted only if its peer answers that the data there is outdated or
+//! inconsistent.
 
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::fleet::links;
@@ -25,12 +29,15 @@ pub(crate) enum FenceExit {
     /// Nothing is permitted. A Primary with suspended writes waits until the peer is connected
     /// again, and a Secondary is not promoted.
     Unknown = 1,
+    /// This host goes on, because the peer says that its data is unusable.
     PeerInconsistent = 3,
+    /// This host goes on, because the peer says that its data is outdated.
     PeerOutdated = 4,
-    /// DRBD continues, and treats the peer's data as outdated.
+    /// This host goes on, although the peer may be up. DRBD treats the peer's data as outdated.
     PeerDown = 5,
-    /// The peer continues, and the data here is outdated.
+    /// The peer goes on, and the data here is outdated.
     OutdatedHere = 6,
+    /// This host goes on, because the cluster shows that the peer is down.
     PeerFenced = 7,
 }
 
@@ -47,11 +54,11 @@ pub enum DataState {
     Good,
 }
 
-/// Judges the data of the host that is asked, from its `replica` and the resource in its
-/// drbd.conf, `file`. `asker` is the host whose handler runs.
+/// Judges the data of the host that is asked. `replica` is the resource in its kernel, and
+/// `configured` the resource in its drbd.conf. `asker` is the host whose handler runs.
 pub(crate) fn data_state(
     replica: &Replica,
-    file: Option<&ResourceConfig>,
+    configured: Option<&ResourceConfig>,
     asker: &HostName,
 ) -> DataState {
     let disks = || replica.volumes.iter().map(|volume| &volume.disk);
@@ -63,7 +70,7 @@ pub(crate) fn data_state(
         )
     };
     // DRBD here has recorded that the asker's disk is older than this one.
-    let is_asker_older = links(replica, file)
+    let is_asker_older = links(replica, configured)
         .iter()
         .filter(|link| link.is_to_partner(asker) && !link.is_connected())
         .filter_map(|link| link.peer)
@@ -133,26 +140,27 @@ pub(crate) enum FenceStep {
     Wait,
 }
 
-/// How long Corosync and the peer may take to notice a link that DRBD here has lost. Until then
-/// Corosync shows the peer online and a quorum, and DRBD on the peer shows its data as equal.
+/// How long Corosync and the peer may take to notice that the link is lost. Until then, what they
+/// show is stale: the peer seems to be online in a cluster with a quorum, and its data to be good.
 const TIME_TO_NOTICE: Duration = Duration::from_secs(20);
 
-/// How long the handler waits for the peer or the cluster at most. A guest whose writes are
-/// suspended stands still meanwhile, and drbdadm ends the handler after ten minutes.
+/// How long the handler waits for the state of the peer or of the cluster to become clear. A guest
+/// whose writes are suspended stands still meanwhile.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
 /// How long a note takes to reach every host that is still in the cluster.
 const TIME_TO_SPREAD: Duration = Duration::from_secs(10);
 
-/// After this time the handler stops trying to write the note.
+/// When the handler answers at the latest. The time after [`LONGEST_WAIT`] is only for writing the
+/// note and letting it spread. drbdadm would end the handler after ten minutes.
 const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 
 /// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
     use FenceStep::Answer;
-    let peer_continues = matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
-    if !lost.is_primary && peer_continues {
+    let peer_goes_on = matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
+    if !lost.is_primary && peer_goes_on {
         return Answer(OutdatedHere);
     }
     // After any answer but `Unknown`, DRBD would treat Consistent data as UpToDate
@@ -166,18 +174,18 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
         Some(DataState::Inconsistent) => return Answer(PeerInconsistent),
         _ => {}
     }
-    let is_peer_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
     if !lost.is_primary {
         // DRBD asks because it is about to promote. There is no need to wait: a promotion that is
         // refused can be tried again. A note about this host means that the peer has gone on
         // without it, so the peer has the newer data even if it is down now.
+        let is_peer_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
         return Answer(if is_peer_down && !lost.is_noted_outdated_here {
             PeerFenced
         } else {
             Unknown
         });
     }
-    if peer_continues {
+    if peer_goes_on {
         // Two Primaries are in a migration. It ends on one of them, so wait for that.
         return if lost.waited < LONGEST_WAIT {
             FenceStep::Wait
@@ -191,38 +199,54 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
 /// The next step of a Primary with UpToDate disks, whose peer is silent or has data that is as
 /// good. The peer's data decides nothing then, so the cluster does.
 fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
-    use FenceExit::{PeerDown, PeerFenced, Unknown};
-    use FenceStep::{Answer, NotePeerOutdated, Wait};
-    let has_waited_too_long = lost.waited >= LONGEST_WAIT;
-    let is_note_due = lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE;
+    use FenceExit::{PeerDown, Unknown};
+    use FenceStep::{Answer, Wait};
     match lost.cluster {
-        // A peer that is down for the cluster may only have left it, and then its DRBD still shows
-        // UpToDate. So the note is written before DRBD gets its answer.
-        ClusterView::Quorum(PeerInCluster::Down) if is_note_due => NotePeerOutdated,
-        ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
-        // Without a cluster nobody will fence the peer, and `Unknown` would freeze the guest until
-        // the peer is back. So its writes are resumed, as `resource-only` would have let them go
-        // on. docs/pacemaker.md advises that policy for hosts without a cluster.
+        // This is the one case that needs no proof. Without a cluster nobody will fence the peer,
+        // and `Unknown` would freeze the guest until the peer is back. So its writes are resumed,
+        // as `resource-only` would have let them go on. docs/pacemaker.md advises that policy for
+        // hosts without a cluster.
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         // Writes that are not suspended go on with any answer.
         ClusterView::NoCluster => Answer(Unknown),
         // Without a quorum here, the other hosts may start the domU. So this one never goes on.
-        ClusterView::Unknown if has_waited_too_long => Answer(Unknown),
+        ClusterView::Unknown if lost.waited >= LONGEST_WAIT => Answer(Unknown),
         ClusterView::Unknown => Wait,
-        // The note could not be written, or has not spread in time, and the peer may be up.
-        ClusterView::Quorum(_) if lost.waited >= NOTE_DEADLINE => Answer(Unknown),
-        ClusterView::Quorum(peer) => {
-            // The peer may be up. This host goes on without it only when the others have had time
-            // to notice the lost link, and after that time to get the note. An `Unclear` peer is
-            // given the longest wait, because it may be about to be fenced.
-            let may_outdate_peer = has_waited_too_long
-                || (peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE);
-            match lost.outdated_note_age {
-                None if may_outdate_peer => NotePeerOutdated,
-                Some(age) if may_outdate_peer && age >= TIME_TO_SPREAD => Answer(PeerDown),
-                _ => Wait,
-            }
-        }
+        ClusterView::Quorum(PeerInCluster::Down) => next_step_if_peer_is_down(lost),
+        ClusterView::Quorum(peer) => next_step_if_peer_may_be_up(lost, peer),
+    }
+}
+
+/// The peer may only have left the cluster, and then its DRBD still shows UpToDate. So the note is
+/// written first. If that has not worked by the deadline, the Primary goes on without it.
+fn next_step_if_peer_is_down(lost: &LostPeer) -> FenceStep {
+    if lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE {
+        FenceStep::NotePeerOutdated
+    } else {
+        FenceStep::Answer(FenceExit::PeerFenced)
+    }
+}
+
+/// The Primary waits until the others have had time to notice the lost link. Then it writes the
+/// note, waits until that has spread, and only then goes on.
+fn next_step_if_peer_may_be_up(lost: &LostPeer, peer: PeerInCluster) -> FenceStep {
+    // The note could not be written, or has not spread in time.
+    if lost.waited >= NOTE_DEADLINE {
+        return FenceStep::Answer(FenceExit::Unknown);
+    }
+    let wait_before_note = if peer == PeerInCluster::Online {
+        TIME_TO_NOTICE
+    } else {
+        // An `Unclear` peer may be about to be fenced.
+        LONGEST_WAIT
+    };
+    if lost.waited < wait_before_note {
+        return FenceStep::Wait;
+    }
+    match lost.outdated_note_age {
+        None => FenceStep::NotePeerOutdated,
+        Some(age) if age < TIME_TO_SPREAD => FenceStep::Wait,
+        Some(_) => FenceStep::Answer(FenceExit::PeerDown),
     }
 }
 

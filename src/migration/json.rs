@@ -1,7 +1,11 @@
-//! `--json`: every line is printed as an event on standard output. The last event is always `done`.
+//! `--json` for `migrate` and `reverse`: standard output gets one event on each line.
 //!
-//! The command reports events of its own, such as `plan`, `begin` and `done`. Each line that it
-//! would print for a person is wrapped in a text event.
+//! The command reports events of its own, such as `plan` and `begin`. Each line that it would print
+//! for a person is wrapped in a text event.
+//!
+//! The last event is always `done`, and there is only one. The command itself does not ensure that:
+//! only a batch reports `end` and `done`, and with `--wait` it reports a `done` for each attempt.
+//! So this file remembers the events in [`EventsSoFar`], and makes the last ones from them.
 
 use crate::cli::migrate::DomuSelection;
 use crate::core::event::{Event, RunSummary};
@@ -22,13 +26,14 @@ pub(crate) fn run(
     let console = context.console;
     let so_far: RefCell<EventsSoFar> = RefCell::default();
     let print = |event: &Event| console.say(To::Machine, &event.to_json_line());
-    let events = |event: &Event| {
-        // With `--wait` each attempt has its own `done`; one is printed, after the last.
-        if !so_far.borrow_mut().record_and_hold_back(event) {
+    let on_event = |event: &Event| {
+        let is_held_back = so_far.borrow_mut().record_and_hold_back(event);
+        if !is_held_back {
             print(event);
         }
     };
     let print_line = |to: To, line: &str| match to {
+        // This line is for a program already.
         To::Machine => console.say(to, line),
         _ => print(&line_event(selection.single_domu(), to, line)),
     };
@@ -43,7 +48,7 @@ pub(crate) fn run(
             say: &print_line,
             language: &language,
         },
-        events: Some(&events),
+        events: Some(&on_event),
         ..context
     })
     .unwrap_or_else(|failure| {
@@ -71,6 +76,8 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
 }
 
 /// Unwraps a text event into its line, and where that is printed. `None` for any other event.
+/// A batch reads the output of its migrations with this. Only four kinds of line are told apart: a
+/// notice comes back as a warning, the totals of a copy as a step, and a cancellation as an error.
 pub(crate) fn line_of_event(event: Event) -> Option<(To, String)> {
     let Event::Text {
         to,
@@ -100,6 +107,7 @@ struct EventsSoFar {
     refused_domus: Vec<DomuName>,
     /// The last migration that began, and its target.
     last_begun: Option<(DomuName, HostName)>,
+    /// The `done` that was held back. Those of several attempts are merged.
     done: Option<RunSummary>,
 }
 
@@ -139,7 +147,7 @@ impl EventsSoFar {
             ..RunSummary::default()
         };
         let single_domu = selection.single_domu();
-        // The migration of a single domU has begun, so its `end` is made here, too.
+        // The migration of a single domU has begun. It is no batch, so it has reported no `end`.
         if let Some((domu, to)) = self.last_begun
             && single_domu == Some(&domu)
         {
@@ -154,6 +162,7 @@ impl EventsSoFar {
             };
             return vec![end, Event::Done(done)];
         }
+        // Otherwise, as after a dry run or a refusal, `done` repeats the plan.
         let has_no_plan = self.planned_domus.is_empty() && self.refused_domus.is_empty();
         done.failed = self.refused_domus;
         if exit != Exit::Done && has_no_plan {

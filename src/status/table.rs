@@ -57,15 +57,21 @@ fn list_cell<T: std::fmt::Display>(
     TableCell::or_dash((!text.is_empty()).then_some(text))
 }
 
-/// Clears the terminal for `--watch`; without a terminal, separates the tables by an empty line.
+/// Clears the terminal for `--watch`. Where the output is plain text, an empty line separates the
+/// tables instead.
 pub(super) fn begin_screen(context: Context<'_>, args: &StatusArgs) {
     if args.watch {
-        let has_terminal = context.console.has_colors();
-        let clear = if has_terminal { "\x1b[H\x1b[2J" } else { "" };
+        let takes_escape_codes = context.console.has_colors();
+        let clear = if takes_escape_codes {
+            "\x1b[H\x1b[2J"
+        } else {
+            ""
+        };
         context.console.say(To::Out, clear);
     }
 }
 
+/// Prints the table, or only the names of the domUs if `--output` asks for that.
 pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine<'_>]) {
     let console = context.console;
     if args.output == Some(StatusColumns::Name) {
@@ -92,19 +98,24 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
         rows.push(header.into_iter().map(TableCell::plain).collect());
     }
     rows.extend(lines.iter().map(|line| line.cells(args.output)));
-    let ends_in_text = false;
-    console.print_table(&rows, console.wants_colors(args.color.when), ends_in_text);
+    let wraps_last_column = false;
+    console.print_table(
+        &rows,
+        console.wants_colors(args.color.when),
+        wraps_last_column,
+    );
 }
 
+/// Prints `alpha is in maintenance until …`, if that is so.
 pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
-    if let Some(mark) = &inventory.maintenance {
-        let text = msg!("{} is {}.", inventory.host, mark);
+    if let Some(in_maintenance_until) = &inventory.maintenance {
+        let text = msg!("{} is {}.", inventory.host, in_maintenance_until);
         context.console.print_message(To::Err, &text);
     }
 }
 
-/// Prints the running domains that the table does not have, and why. If there are none, and the
-/// table is empty too, it says so.
+/// Prints the running domains that `status` leaves out, and why. If there are none, and no domU is
+/// shown either, it says so.
 pub(super) fn print_unmanaged_domains(
     context: Context<'_>,
     args: &StatusArgs,

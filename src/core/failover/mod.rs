@@ -1,18 +1,23 @@
 //! Whether a domU may be started here although DRBD cannot show that no other host runs it.
 //!
-//! The operator's declaration that a host is dead counts only for a host that does not react. A
-//! failover is refused if a host that answers has the domU or uses its disks, if a host that must
-//! be dead responds in any way, or if another host can reach it.
+//! The operator has to declare the absent hosts dead, and that is believed only while nothing
+//! speaks against it. A failover is refused if a host that answers has the domU or uses its disks,
+//! if a host that must be dead responds in any way, or if a witness can reach it.
 //!
-//! [`decide`] makes that decision for one domU, and is usually called twice. The first call names
-//! the hosts that have to be dead, so that the caller can ask the witnesses about them. The second
-//! has their answers, and returns the plan. Time passes before the plan is carried out, so
-//! [`check_unchanged`] and `check_confirmed` tell whether it still holds.
+//! The caller of this module goes through these steps for one domU:
+//!
+//! 1. [`check_local_domains`] looks at the domains on this host.
+//! 2. [`decide`] usually names the hosts that have to be dead first. The caller asks the witnesses
+//!    about them, and adds their answers to the [`Fleet`].
+//! 3. [`decide`] is called again, and returns the [`FailoverPlan`].
+//! 4. Time passes before the plan is carried out, so [`check_confirmed`] and [`check_unchanged`]
+//!    tell whether it still holds.
 
 mod dead_hosts;
 mod declaration;
 mod disks;
 mod last_probe;
+mod local_domains;
 mod other_hosts;
 mod refusal;
 #[cfg(test)]
@@ -25,14 +30,13 @@ pub(crate) use disks::{
     async_protocol_warning, mutual_failover_warning, quorum_warning, unasked_tiebreaker_warnings,
 };
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
+pub use local_domains::LocalDomains;
+pub(crate) use local_domains::{advice_if_dead, check_local_domains};
 pub(crate) use refusal::FailoverRefusal;
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_useless_migration_domain};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, join};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::names::{HostName, ResourceName};
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
 use crate::core::status_file::MigrationState;
@@ -41,6 +45,7 @@ use dead_hosts::DeadHosts;
 
 /// The facts on which the decision about a failover is based.
 pub struct FailoverFacts<'a> {
+    /// What this host and the others show, and what the witnesses have said so far.
     pub fleet: &'a Fleet,
     /// The domU in that fleet.
     pub domu: &'a Domu<'a>,
@@ -62,68 +67,58 @@ pub enum FailoverDecision {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverPlan {
     pub permit: Permit,
-    /// The resources with a peer that is not connected. Those that are not shared need `primary
-    /// --force`.
+    /// The resources that may be used only because their absent hosts are declared dead
+    /// ([`Proof::DeadPeers`]). Their promotion may be forced, but a shared one is not promoted.
     pub forced_resources: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
     pub dead_hosts: Vec<HostName>,
-    /// If this is the domU's home: the host from which it returns. The state file names that host
-    /// until it is back, and `recover` has removed what is left there.
+    /// The host that ran the domU last, if this host is its home. The start is then recorded in the
+    /// state file like a return from that host, so that `recover` cleans up there when it is back.
     pub returns_from: Option<HostName>,
     /// What could not be checked, and what may be lost.
     pub warnings: Vec<Message>,
-}
-
-/// Which domains of the domU this host has before a failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LocalDomains {
-    /// Nothing, or a domain that a migration has left, which is removed when all checks have
-    /// passed.
-    NoneThatCounts,
-    AlreadyRunning,
-}
-
-/// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
-pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, FailoverRefusal> {
-    match (&here.domains[..], &here.state_entry) {
-        ([], _) => Ok(LocalDomains::NoneThatCounts),
-        ([_], _) if here.running_domain().is_some() => Ok(LocalDomains::AlreadyRunning),
-        ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => {
-            Ok(LocalDomains::NoneThatCounts)
-        }
-        _ => Err(FailoverRefusal::DomainHere(here.describe_domains())),
-    }
 }
 
 /// Decides the failover of one domU: refuses it, has the witnesses asked first, or returns its
 /// plan.
 pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRefusal> {
     let here = facts.domu.here();
+
+    // No host that answers may have the domU, use its disks, or work on it.
     other_hosts::check(facts)?;
+    // The gate must permit the start, and the data here must be new enough.
     let permit = disks::permit(here, facts.local)?.clone();
-    let forced_resources = resources_with_dead_peers(&permit);
+    let dead_peer_resources = resources_with_dead_peers(&permit);
+
+    // The home needs a host to name in its state file. Any other host gives way to the home.
     let returns_from = if here.is_home() {
-        // The state file has to name the host from which the domU returns.
         let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
         Some(host.clone())
     } else {
         check_not_left_to_home(facts)?;
         None
     };
-    let dead = DeadHosts::new(facts, &forced_resources);
-    dead.check()?;
-    if dead.lacks_probe_results() {
-        return Ok(FailoverDecision::AskWitnesses(dead.declared_hosts));
+
+    // The hosts that must be dead may show no sign of life, neither here nor to a witness.
+    let must_be_dead = DeadHosts::new(facts, &dead_peer_resources);
+    must_be_dead.check()?;
+    if must_be_dead.lacks_probe_results() {
+        return Ok(FailoverDecision::AskWitnesses(must_be_dead.declared_hosts));
     }
-    let mut warnings = dead.check_witnesses()?;
-    let dead_hosts = dead.declared_hosts;
+    let doubts_of_witnesses = must_be_dead.check_witnesses()?;
+    let dead_hosts = must_be_dead.declared_hosts;
+
+    // The warnings, in the order in which they are printed.
+    let mut warnings = doubts_of_witnesses;
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
     }
     warnings.extend(unasked_tiebreaker_warnings(facts.fleet, here));
+    // Another survivor may have writes that this host lacks. Only `failover DOMU` gives them up,
+    // with a warning. Any other failover is refused here.
     warnings.extend(disks::check_missed_writes(facts.domu, &permit)?);
     warnings.extend(disks::data_loss_warnings(here, facts.local));
-    if !forced_resources.is_empty() {
+    if !dead_peer_resources.is_empty() {
         for host in &dead_hosts {
             warnings.push(msg!(
                 "Writes made on {} after the link was lost will be lost.",
@@ -131,16 +126,17 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
             ));
         }
     }
+
     Ok(FailoverDecision::Start(FailoverPlan {
         permit,
-        forced_resources,
+        forced_resources: dead_peer_resources,
         dead_hosts,
         returns_from,
         warnings,
     }))
 }
 
-/// The resources that may be used only because the operator says that their missing peers are dead.
+/// The own and the shared resources whose only proof is that their absent hosts are dead.
 fn resources_with_dead_peers(permit: &Permit) -> Vec<ResourceName> {
     let all_proofs = permit.proofs().iter().chain(permit.shared_proofs());
     all_proofs
@@ -153,15 +149,19 @@ fn resources_with_dead_peers(permit: &Permit) -> Vec<ResourceName> {
 /// The failover then belongs on the home, because only the home can correct its state file.
 fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     let (fleet, here) = (facts.fleet, facts.domu.here());
+    // No home is known, or it has not answered.
     let Some(home) = here.home().filter(|home| fleet.has_answered(home)) else {
         return Ok(());
     };
-    // A visitor that its home cannot start goes on as a visitor, which both state files say it is.
-    let cannot_start = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
-    if here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(cannot_start) {
+    // The domU is visiting this host, and its home has the config, but no usable disks. If it is
+    // started here, it is still visiting, so neither state file needs a correction.
+    let lacks_only_disks = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
+    if here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(lacks_only_disks)
+    {
         return Ok(());
     }
-    // Only this host can end its migration with a dead one, and until then the home starts nothing.
+    // A migration is in flight between this host and one that has not answered. Only this host can
+    // end that migration, and until then the home does not start the domU.
     if let Some(entry) = here.state_entry
         && entry.state.is_in_flight()
         && !fleet.has_answered(&entry.host)
@@ -173,6 +173,8 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
 
 /// Refuses if DRBD has changed since the plan was made. Asking the hosts takes time. If a
 /// connection has come up since, that host is alive, and a forced promotion would not be safe.
+///
+/// `before` and `now` are the domU on this host, as it was for the plan and as it is now.
 pub fn check_unchanged(
     plan: &FailoverPlan,
     before: &DomuOnHost<'_>,
@@ -212,24 +214,26 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
 }
 
 impl FailoverFacts<'_> {
-    /// The other host that last ran the domU. It is taken from the first of these that names one:
-    /// the answers of the fleet, the state file, `--dead` (preferably a host with one of its
-    /// disks), the table. `None` if none of them names a host, or if that is this host.
+    /// The other host that last ran the domU. The first source that names a host decides. `None` if
+    /// none does, or if that host is this one.
     fn last_host(&self) -> Option<&HostName> {
         let here = self.domu.here();
         let has_a_disk = |host: &&HostName| here.disks.iter().any(|disk| disk.may_be_on(host));
-        self.domu
-            .location
-            .host()
-            .or(here.state_entry.map(|entry| &entry.host))
-            .or(self.named_dead.iter().find(has_a_disk))
+        let shown_by_fleet = self.domu.location.host();
+        let in_state_file = here.state_entry.map(|entry| &entry.host);
+        let named_dead_with_disk = self.named_dead.iter().find(has_a_disk);
+        let first_in_table = here.table_hosts.and_then(<[HostName]>::first);
+        shown_by_fleet
+            .or(in_state_file)
+            .or(named_dead_with_disk)
             .or(self.named_dead.first())
-            .or(here.table_hosts.and_then(<[HostName]>::first))
+            .or(first_in_table)
             .filter(|host| !host.same_host(here.host))
     }
 
     /// Whether the host may have a disk of the domU, or the table, the state file or `--dead`
-    /// names it.
+    /// names it. Any other host has nothing to do with the domU: it need not be dead, and what it
+    /// could not read does not prevent the failover.
     fn may_have_domu(&self, host: &HostName) -> bool {
         let here = self.domu.here();
         here.disks.iter().any(|disk| disk.may_be_on(host))
@@ -248,17 +252,4 @@ fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
             .chain(&entry.previous_host)
     });
     on.table_hosts.into_iter().flatten().chain(in_entry)
-}
-
-/// The advice that starts the domU here if `host` is dead. Domains that `failover` does not remove
-/// are destroyed first.
-pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
-    let mut commands = Vec::new();
-    if check_local_domains(here) != Ok(LocalDomains::NoneThatCounts) {
-        for local in &here.domains {
-            commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
-        }
-    }
-    commands.push(OwnCommand::failover(&here.domu).to_string());
-    Advice::If(msg!("{} is dead", host), join(commands, "; "))
 }

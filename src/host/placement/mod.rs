@@ -3,6 +3,9 @@
 //! For an event such as a stop, a start or a failover, [`crate::core::placement::events`] decides
 //! on a [`PlacementChange`]: a list of writes, each for one host. This module carries them out, in
 //! its own files or by a request to the peer. Nothing else writes a stop mark or a takeover.
+//!
+//! The functions named `record…` take an event, and have the change decided first. Those named
+//! `save…` take what was decided already.
 
 mod catch_up;
 
@@ -50,8 +53,8 @@ impl SaveError {
 }
 
 impl From<Box<FailedPlacementWrite>> for Failure {
-    fn from(unsaved: Box<FailedPlacementWrite>) -> Failure {
-        match unsaved.error {
+    fn from(failed_write: Box<FailedPlacementWrite>) -> Failure {
+        match failed_write.error {
             SaveError::Here(why) => failed(why),
             SaveError::OnPeer(error) => error.into(),
         }
@@ -76,21 +79,22 @@ pub(crate) fn save(
 ) -> Result<Vec<FailedPlacementWrite>, Box<FailedPlacementWrite>> {
     let mut failed_writes = Vec::new();
     for host_write in &change.writes {
+        // `us` and the host of a write for this one come from the same name, so `==` is enough.
         let saved = if host_write.host == change.us {
             save_here(system, &change.domu, &host_write.write).map_err(SaveError::Here)
         } else {
             save_on_peer(system, change, host_write).map_err(SaveError::OnPeer)
         };
         let Err(error) = saved else { continue };
-        let unsaved = FailedPlacementWrite {
+        let failed_write = FailedPlacementWrite {
             host: host_write.host.clone(),
             write: host_write.write.clone(),
             error,
         };
         if host_write.is_required {
-            return Err(Box::new(unsaved));
+            return Err(Box::new(failed_write));
         }
-        failed_writes.push(unsaved);
+        failed_writes.push(failed_write);
     }
     Ok(failed_writes)
 }
@@ -100,14 +104,15 @@ pub(crate) fn record(context: Context<'_>, domu: &Domu<'_>, event: PlacementEven
     save_or_warn(context, &changes(domu, event));
 }
 
-/// Like [`save`], but prints a warning for each failed write instead of returning it.
+/// Like [`save`], but prints what that returns as warnings: the required write that has failed, or
+/// else the optional ones.
 pub(crate) fn save_or_warn(context: Context<'_>, change: &PlacementChange) {
     let failed_writes = save(context.system, change).unwrap_or_else(|required| vec![*required]);
-    for unsaved in failed_writes {
-        let why = unsaved.error.message();
-        match unsaved.write {
+    for failed_write in failed_writes {
+        let why = failed_write.error.message();
+        match failed_write.write {
             PlacementWrite::TakeOver(_) => {
-                warn_of_unsaved_takeover(context, &change.domu, &unsaved.host, why)
+                warn_of_unsaved_takeover(context, &change.domu, &failed_write.host, why)
             }
             _ => context.warn(msg!("Warning: {}", why)),
         }
@@ -127,7 +132,7 @@ pub(crate) fn record_here(
     Ok(())
 }
 
-/// Makes one write on this host, which another host may have decided on.
+/// Makes one write on this host. It may be part of a change made here, or a peer's request.
 pub(crate) fn save_here(
     system: &dyn System,
     domu: &DomuName,

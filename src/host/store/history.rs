@@ -28,6 +28,7 @@ pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 pub(crate) struct HistoryRecorder<'a> {
     system: &'a dyn System,
     record: HistoryRecord,
+    /// When `begin` was called, by [`System::clock`].
     began: Duration,
     is_cancelled: bool,
 }
@@ -74,6 +75,7 @@ impl<'a> HistoryRecorder<'a> {
 
     /// Moves the beginning back to `time`, for an operation that another process has begun.
     pub(crate) fn backdated_to(mut self, time: Moment) -> Self {
+        // The time that has passed before `begin`. `end` adds the rest.
         self.record.seconds = self.record.time.0.saturating_sub(time.0);
         self.record.time = self.record.time.min(time);
         self
@@ -93,11 +95,13 @@ impl<'a> HistoryRecorder<'a> {
         self.record.memory_copy = Some(copy);
     }
 
-    /// Records a failure as a cancellation, although there was no signal.
+    /// Has a failure recorded as a cancellation, as when a limit has ended a migration. After
+    /// SIGINT or SIGTERM, `end` does that by itself.
     pub(crate) fn note_cancelled(&mut self) {
         self.is_cancelled = true;
     }
 
+    /// Completes the record with the duration and the outcome, logs it, and adds it to the history.
     pub(crate) fn end(mut self, exit: Exit) {
         let system = self.system;
         self.record.seconds += system.clock().saturating_sub(self.began).as_secs();
@@ -132,6 +136,7 @@ pub(crate) fn requester(context: Context<'_>) -> Option<String> {
     }
 }
 
+/// The text of the history. It is empty if there is no file yet.
 pub(crate) fn read(system: &dyn System) -> io::Result<String> {
     match system.read(Path::new(PATH)) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
@@ -141,21 +146,22 @@ pub(crate) fn read(system: &dyn System) -> io::Result<String> {
 }
 
 /// How fast this host will send domUs, judged by its history and the bandwidth limit. The limit is
-/// that of the options `typed` on the command line, or else that of the settings.
-pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> MigrationSpeeds {
+/// that of the `command_line`, or else that of the settings.
+pub(crate) fn speeds(system: &dyn System, command_line: WireOptions) -> MigrationSpeeds {
     let (records, _) = history::parse(&read(system).unwrap_or_default());
-    let wire = typed.or(settings::read_without_warnings(system, SettingsFile::Migrate).wire);
+    let wire = command_line.or(settings::read_without_warnings(system, SettingsFile::Migrate).wire);
     MigrationSpeeds::new(&records, wire.limit())
 }
 
 fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
-    let limit = Duration::from_secs(5);
-    let _lock =
-        brief_lock(system, "history", "writing the history", limit).map_err(io::Error::other)?;
+    let longest_wait = Duration::from_secs(5);
+    let _lock = brief_lock(system, "history", "writing the history", longest_wait)
+        .map_err(io::Error::other)?;
     let text = history::with_record_appended(&read(system)?, record);
     system.replace(Path::new(PATH), text.as_bytes())
 }
 
+/// Finds the lines that cannot be parsed, so that `status` reports the damage.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_lines(OwnFile::History, PATH, |line| {
         serde_json::from_str::<HistoryRecord>(line).is_ok()

@@ -1,4 +1,4 @@
-//! Takes pieces of the memory stream from one thread to another.
+//! A queue that carries pieces of the memory stream from one thread to another.
 //!
 //! On the source, xl alternates between mapping 4 MiB of the guest's memory and writing them. On
 //! the target, it alternates between reading and mapping. With such a queue at each end, the wire
@@ -13,10 +13,10 @@ use crate::core::wire::pace::MAX_QUEUED_BYTES;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// The most pieces in a queue. A limit on the bytes alone would not bound the memory, since a short
-/// piece takes as much of it as a full one.
+/// piece takes as much of it as a full one. This many can hold twice [`MAX_QUEUED_BYTES`].
 const MOST_PIECES: usize = 2 * MAX_QUEUED_BYTES / MAX_FRAME_CONTENT;
 
-/// Makes the two ends of a queue. Each piece travels with a note of the type `T`.
+/// Makes the two ends of a queue. Each piece travels with a label of the type `T`.
 pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
     let (to_outlet, waiting) = channel();
     let (to_inlet, done) = channel();
@@ -30,6 +30,7 @@ pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
     (inlet, QueueOutlet { waiting, to_inlet })
 }
 
+/// The end of the thread that fills the pieces.
 pub(super) struct QueueInlet<T> {
     to_outlet: Sender<(Piece, T)>,
     /// The pieces that the outlet gives back.
@@ -51,11 +52,12 @@ impl<T> QueueInlet<T> {
     }
 
     /// Adds a piece, and waits until at most `max_bytes` are left in the queue. With 0, the outlet
-    /// has then finished this piece. `None`: the outlet has ended.
-    pub(super) fn push(&mut self, piece: Piece, note: T, max_bytes: usize) -> Option<()> {
+    /// has then finished this piece. Returns `None` if the outlet has ended, so that the caller can
+    /// stop with `?`.
+    pub(super) fn push(&mut self, piece: Piece, label: T, max_bytes: usize) -> Option<()> {
         self.queued_pieces += 1;
         self.queued_bytes += piece.content().len();
-        self.to_outlet.send((piece, note)).ok()?;
+        self.to_outlet.send((piece, label)).ok()?;
         while self.queued_bytes > max_bytes || self.queued_pieces >= MOST_PIECES {
             let piece = self.done.recv().ok()?;
             self.take_back(piece);
@@ -70,6 +72,7 @@ impl<T> QueueInlet<T> {
     }
 }
 
+/// The end of the thread that passes the pieces on.
 pub(super) struct QueueOutlet<T> {
     waiting: Receiver<(Piece, T)>,
     to_inlet: Sender<Piece>,
@@ -78,8 +81,8 @@ pub(super) struct QueueOutlet<T> {
 impl<T> QueueOutlet<T> {
     /// Passes on each piece, until that fails or the inlet has ended and the queue is empty.
     pub(super) fn drain<E>(self, mut pass_on: impl FnMut(&mut Piece, T) -> Result<(), E>) {
-        for (mut piece, note) in self.waiting {
-            if pass_on(&mut piece, note).is_err() {
+        for (mut piece, label) in self.waiting {
+            if pass_on(&mut piece, label).is_err() {
                 return;
             }
             let _ = self.to_inlet.send(piece);

@@ -1,0 +1,43 @@
+//! What a failover does about the domains that the domU already has on this host.
+
+use super::FailoverRefusal;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::fleet::is_useless_migration_domain;
+use crate::core::names::{HostName, join};
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+
+/// Which domains of the domU this host has before a failover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LocalDomains {
+    /// Nothing, or a domain that a migration has left, which is removed when all checks have
+    /// passed.
+    NoneThatCounts,
+    AlreadyRunning,
+}
+
+/// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
+pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, FailoverRefusal> {
+    match (&here.domains[..], &here.state_entry) {
+        ([], _) => Ok(LocalDomains::NoneThatCounts),
+        ([_], _) if here.running_domain().is_some() => Ok(LocalDomains::AlreadyRunning),
+        ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => {
+            Ok(LocalDomains::NoneThatCounts)
+        }
+        _ => Err(FailoverRefusal::DomainHere(here.describe_domains())),
+    }
+}
+
+/// The advice that starts the domU here from its disks if `host` is dead. `failover` itself removes
+/// only a useless domain of a migration. If there is any other, the advice first destroys them all.
+pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
+    let mut commands = Vec::new();
+    if check_local_domains(here) != Ok(LocalDomains::NoneThatCounts) {
+        for local in &here.domains {
+            commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
+        }
+    }
+    commands.push(OwnCommand::failover(&here.domu).to_string());
+    Advice::If(msg!("{} is dead", host), join(commands, "; "))
+}

@@ -1,0 +1,115 @@
+//! The reasons to believe that no other host uses a resource, and those that DRBD gives by itself.
+//!
+//! `replica` is the resource as the kernel shows it, and `configured` the resource as drbd.conf has
+//! it. An *absent* peer is one that is not connected.
+
+use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
+use crate::core::start::StartCause;
+
+/// What proves that no other host runs the domU. The fencing policy of the claim depends on it.
+///
+/// [`proof`] reads the first three from DRBD. The others need more facts, and the gate makes them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proof {
+    /// Every peer is connected and Secondary.
+    AllPeersSecondary,
+    /// This host has a quorum. The absent peers cannot write.
+    Quorum,
+    /// The absent peers have outdated data, which DRBD does not promote. DRBD noted that here when
+    /// it lost the connection. It does not know whether an admin has forced a promotion there
+    /// since.
+    OutdatedPeers,
+    /// A person has confirmed that the absent peers are dead, or the cluster has fenced them.
+    DeadPeers,
+    /// A person has declared the absent peers dead earlier, and the metadata shows that they have
+    /// not been connected since.
+    DeclaredDeadEarlier,
+    /// The absent peers have no disk, or every host with a disk shows them as Outdated.
+    PeersWithoutData,
+    /// Both ends of a cold move have disconnected the absent peers while the guest still ran.
+    DisconnectedForMove,
+}
+
+impl Proof {
+    /// Whether this proof overrules DRBD's refusal to promote without the absent peers. Only the
+    /// word of a person or of the cluster that they are dead does.
+    pub(crate) fn allows_force(self) -> bool {
+        matches!(self, Proof::DeadPeers | Proof::DeclaredDeadEarlier)
+    }
+
+    /// Whether the proof covers only the peers that were absent when it was made, so that no
+    /// further one may be lost: see [`super::check_no_peer_lost`].
+    pub(crate) fn covers_only_known_peers(self) -> bool {
+        self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
+    }
+}
+
+/// What DRBD proves about a resource; `None` if another host may use it.
+pub(crate) fn proof(replica: &Replica, configured: &ResourceConfig) -> Option<Proof> {
+    // Without any peer, "no peer is absent" would hold, and prove nothing.
+    if replica.peers.is_empty() || !is_fully_shown(replica, configured) {
+        return None;
+    }
+    let peers = replica.peers.iter();
+    let (connected, absent): (Vec<&Peer>, Vec<&Peer>) =
+        peers.partition(|peer| peer.connection == Connection::Connected);
+    if connected.iter().any(|peer| peer.role != Role::Secondary) {
+        return None;
+    }
+    if absent.is_empty() {
+        return Some(Proof::AllPeersSecondary);
+    }
+    // If a connection is StandAlone, DRBD or an admin has disconnected the two hosts on purpose,
+    // and an admin must decide whose data is right.
+    let may_be_in_use =
+        |peer: &&Peer| peer.connection == Connection::StandAlone || peer.role == Role::Primary;
+    if absent.iter().any(may_be_in_use) {
+        return None;
+    }
+    // The kernel also reports `quorum:yes` if no quorum is configured, so drbd.conf is asked too.
+    if configured.quorum && replica.volumes.iter().all(|v| v.quorum == Some(true)) {
+        return Some(Proof::Quorum);
+    }
+    let is_outdated = |peer: &&Peer| {
+        let mut disks = peer.volumes.iter().map(|volume| &volume.disk);
+        !peer.volumes.is_empty() && disks.all(|d| matches!(d, Disk::Outdated | Disk::Inconsistent))
+    };
+    if absent.iter().all(is_outdated) {
+        Some(Proof::OutdatedPeers)
+    } else {
+        None
+    }
+}
+
+/// Whether the kernel shows every volume and peer of drbd.conf, and nothing that this program does
+/// not understand. A quorum, for example, does not count a host that the kernel does not know.
+fn is_fully_shown(replica: &Replica, configured: &ResourceConfig) -> bool {
+    replica.unrecognized_line.is_none()
+        && !replica.volumes.is_empty()
+        && configured.volumes_missing_in_kernel(replica).is_empty()
+        && configured.peers_missing_in_kernel(replica).is_empty()
+}
+
+/// The replica as the checks of a start see it. That is the replica as it is, except when a cold
+/// move has failed and the domU is started here again. It may have run here with a failed disk, on
+/// the data of a peer, and may do so again.
+pub(crate) fn replica_for_start(replica: &Replica, cause: StartCause) -> Replica {
+    if cause == StartCause::ColdRollback {
+        with_data_of_peers(replica)
+    } else {
+        replica.clone()
+    }
+}
+
+/// The replica as a domU on it sees it. If the disk here has failed, DRBD uses that of a peer, so a
+/// failed volume counts as UpToDate if it is UpToDate on a peer.
+pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
+    let mut replica = replica.clone();
+    for volume in replica.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
+        let mut others = replica.peers.iter().flat_map(|peer| &peer.volumes);
+        if others.any(|other| other.number == volume.number && other.disk == Disk::UpToDate) {
+            volume.disk = Disk::UpToDate;
+        }
+    }
+    replica
+}

@@ -1,0 +1,107 @@
+//! The findings that are not about the checked domUs, but about other domUs and about the files of
+//! the hosts. They are looked for only in a check of all domUs.
+
+use crate::core::batch::planner::PlanRules;
+use crate::core::diagnostic::Subject;
+use crate::core::drbd::Replica;
+use crate::core::exit::CommandResult;
+use crate::core::fleet::{Dependent, DrbdLink, Fleet};
+use crate::core::health::{Finding, HostFacts};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::fleet::{self, LocalStatus};
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::domu_lists;
+use crate::msg;
+
+/// All of these findings. `whole_fleet` is `None` with `--peer`, which asks only one host.
+pub(super) fn findings(
+    context: Context<'_>,
+    facts: &HostFacts<'_>,
+    host_state: HostState,
+    whole_fleet: Option<&Fleet>,
+    checked: &[DomuName],
+) -> CommandResult<Vec<Finding>> {
+    let mut found = Vec::new();
+    if let Some(fleet) = whole_fleet {
+        found.extend(dependents(facts, &host_state, fleet));
+        found.extend(lost_files(context, fleet));
+    }
+    let managed = fleet::known_domus(context, &host_state);
+    let unmanaged = fleet::unmanaged_domains(context.system, &host_state, &managed);
+    found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
+    found.extend(stray_replicas(context, host_state, checked)?);
+    Ok(found)
+}
+
+/// The problems of replicas whose domUs were not `checked`, as on a host that is only their
+/// standby. They are looked for only if some replica here is StandAlone.
+fn stray_replicas(
+    context: Context<'_>,
+    host_state: HostState,
+    checked: &[DomuName],
+) -> CommandResult<Vec<Finding>> {
+    if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
+        return Ok(Vec::new());
+    }
+    let status = LocalStatus::of(context, host_state, &[])?;
+    let mut found = Vec::new();
+    // The replicas that belong to no domU that `status` would list here.
+    for problem in status.stray_replica_problems(context.system) {
+        found.push(Finding::of_stray_replica(Subject::Drbd, problem.what));
+    }
+    // Those of the domUs that `status` would list, but `check` has left out.
+    for domu in status.domus() {
+        let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
+        if is_disconnected && !checked.contains(&domu.name) {
+            let what = msg!("DRBD is StandAlone, probably a split brain");
+            found.push(Finding::of_stray_replica(&domu.name, what));
+        }
+    }
+    Ok(found)
+}
+
+/// The table entries and configs that a host has lost, as when its machine was replaced.
+fn lost_files(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
+    let (this_host, own) = (&fleet.here.host, domu_lists::read_own(context.system).list);
+    let mut found = Vec::new();
+    for inventory in fleet.inventories() {
+        // A host may report such a loss itself, with the advice to run `init`. Or the loss shows
+        // only when its files are compared with what the others know.
+        let own_list = (inventory.host == *this_host).then_some(&own);
+        let found_by_comparing = fleet.lost_entries_problem(inventory, own_list);
+        let reported_by_host = inventory
+            .problems
+            .iter()
+            .filter(|problem| problem.is_fixed_by_init());
+        for problem in reported_by_host.chain(&found_by_comparing) {
+            found.push(Finding::of_lost_files(&inventory.host, problem, this_host));
+        }
+    }
+    found
+}
+
+/// The domUs on other hosts for which this host must stay up, for example because it has their only
+/// good disk. Also those for which it would have to after `migrate ALL`.
+fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> Vec<Finding> {
+    // `planned` has the hosts on which resources are assumed to be in use, beyond those of now.
+    let dependents_with = |planned: &[(ResourceName, HostName)]| {
+        let mut dependents = fleet::dependents_in(fleet, host_state, planned);
+        dependents.retain(Dependent::keeps_host_up);
+        dependents
+    };
+    let present = dependents_with(&[]);
+    // Where each resource would be in use after `migrate ALL`.
+    let mut planned = Vec::new();
+    for planned_move in facts.plan_migrate_all(PlanRules::default()).moves {
+        let config = facts.here.config(&planned_move.domu);
+        for name in config.iter().flat_map(|config| &config.resources) {
+            planned.push((name.clone(), planned_move.to.clone()));
+        }
+    }
+    let mut foreseen = dependents_with(&planned);
+    foreseen.retain(|dependent| present.iter().all(|other| other.name != dependent.name));
+    let mut found: Vec<Finding> = present.iter().map(Finding::of_dependent).collect();
+    found.extend(foreseen.iter().map(Finding::of_foreseen_dependent));
+    found
+}

@@ -1,0 +1,115 @@
+//! Chooses the hosts that `check` asks, and asks them in parallel about the checked domUs.
+
+use super::domus::host_of_state_entry;
+use super::snapshots::snapshots_in;
+use crate::cli::status::CheckArgs;
+use crate::core::fleet::HostAnswer;
+use crate::core::health::CheckedDomu;
+use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::protocol::scope_word;
+use crate::core::status_file::MigrationState;
+use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+
+/// The length of all names in one request. A request has at most 4096 characters, and other words
+/// before the names.
+const MAX_NAMES_LENGTH: usize = 3500;
+
+/// Asks `--peer` alone, or else the hosts of [`hosts_to_ask`]. If one of those has passed a domU on
+/// to a third host, that host is asked too.
+pub(super) fn ask(
+    context: Context<'_>,
+    host_state: &HostState,
+    here: &Inventory,
+    domus: &[CheckedDomu],
+    args: &CheckArgs,
+    checks_all: bool,
+) -> Vec<HostAnswer> {
+    let request = FleetRequest {
+        scopes: request_scopes(here),
+        without_key: WithoutKey::AskNobody,
+        earlier_failures: Vec::new(),
+    };
+    if let Some(peer) = &args.peer {
+        return fleet::ask_transitively(
+            context.system,
+            here,
+            vec![peer.clone()],
+            &request,
+            |_| vec![],
+        );
+    }
+    let hosts = hosts_to_ask(host_state, here, domus, checks_all);
+    fleet::ask_transitively(context.system, here, hosts, &request, |there| {
+        there
+            .state_entries
+            .iter()
+            .filter(|entry| entry.state == MigrationState::Passed)
+            // The peer may also have passed on domUs that this host has not migrated.
+            .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
+            .map(|entry| entry.host.clone())
+            .collect()
+    })
+}
+
+/// The partners of these domUs, and the hosts that they went to or came from. With `checks_all`
+/// also every other host that a domU may go to.
+fn hosts_to_ask(
+    host_state: &HostState,
+    here: &Inventory,
+    domus: &[CheckedDomu],
+    checks_all: bool,
+) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    let partners = domus.iter().flat_map(|domu| &domu.partners);
+    let hosts_of_state_entries = domus
+        .iter()
+        .filter_map(|domu| host_of_state_entry(host_state, &domu.domu));
+    for host in partners.chain(hosts_of_state_entries) {
+        add_host(&mut hosts, host);
+    }
+    if checks_all {
+        for host in host_state
+            .table
+            .entries
+            .iter()
+            .flat_map(|entry| &entry.hosts)
+        {
+            add_host(&mut hosts, host);
+        }
+        // A domU that was taken over has no entry, and can go to the hosts that DRBD reaches.
+        for host in domus.iter().flat_map(|domu| &domu.route) {
+            if here.resource_connected_to(host).is_some() {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    hosts
+}
+
+/// The domUs to ask about, with their resources as this host knows them, in as many requests as
+/// their names need.
+fn request_scopes(here: &Inventory) -> Vec<InventoryScope> {
+    let mut parts: Vec<Vec<(DomuName, Vec<ResourceName>)>> = vec![vec![]];
+    let mut length = 0;
+    for snapshot in snapshots_in(here) {
+        let resources: Vec<ResourceName> = snapshot.resources().cloned().collect();
+        let word_length = scope_word(&snapshot.domu, &resources).len() + 1;
+        length += word_length;
+        let domu = (snapshot.domu.clone(), resources);
+        match parts.last_mut() {
+            Some(part) if length <= MAX_NAMES_LENGTH => part.push(domu),
+            _ => {
+                parts.push(vec![domu]);
+                length = word_length;
+            }
+        }
+    }
+    let scope = |domus| InventoryScope {
+        domus,
+        health: true,
+    };
+    parts.into_iter().map(scope).collect()
+}
