@@ -66,7 +66,9 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let mut dead_peers = resource.dead_peers();
     let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
     // A start that relies on a declaration also requires that the hosts are still silent over ssh.
-    if decision == AttachDecision::Claim(Proof::DeclaredDeadEarlier) {
+    let by_declaration = AttachDecision::Claim(Proof::DeclaredDeadEarlier);
+    let is_probed = decision == by_declaration;
+    if is_probed {
         check_still_silent(system, &dead_peers)?;
     }
     if should_wait_for_drbd(&decision, &resource, name) {
@@ -78,6 +80,10 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         resource.refresh_all()?;
         dead_peers = resource.dead_peers();
         decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
+        // The first decision may have been a refusal, which needed no probe.
+        if decision == by_declaration && !is_probed {
+            check_still_silent(system, &dead_peers)?;
+        }
     }
     carry_out(
         context,
