@@ -1,4 +1,7 @@
 //! The lock that lets one process at a time migrate several domUs of this host.
+//!
+//! `shutdown_mark` has its name, because a host counts as shutting down while an evacuation holds
+//! the lock.
 
 use crate::batch::request::BatchRequest;
 use crate::core::exit::{Exit, Failure};
@@ -27,13 +30,14 @@ pub(super) fn take<'a>(
     if request.is_dry_run() {
         return Ok(None);
     }
+    // Other processes recognize an evacuation by this suffix (`evacuates_for_shutdown`).
     let suffix = if request.is_shutdown() {
         format!(", {}", lock_holder::SHUTDOWN_PURPOSE_SUFFIX)
     } else {
         String::new()
     };
     let purpose = format!("xen-migrate {} of several domUs{suffix}", request.verb());
-    let may_wait = request.is_shutdown() && request.selection().deadline.is_some();
+    let is_run_by_service = request.is_shutdown() && request.selection().deadline.is_some();
     let brief_wait_end = context.system.clock() + SHUTDOWN_LOCK_WAIT;
     let mut has_announced_wait = false;
     loop {
@@ -43,7 +47,7 @@ pub(super) fn take<'a>(
             Err(LockError::Io(why)) => {
                 return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
             }
-            Err(LockError::Held(holder)) if !may_wait => return Err(locked_by(&holder)),
+            Err(LockError::Held(holder)) if !is_run_by_service => return Err(locked_by(&holder)),
             Err(LockError::Held(holder)) => {
                 if !holder.evacuates_for_shutdown() && context.system.clock() >= brief_wait_end {
                     return Ok(None);

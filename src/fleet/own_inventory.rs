@@ -1,5 +1,7 @@
 //! Takes this host's own inventory. That also saves what a later one could not see any more: signs
 //! of life of hosts that count as dead, and the progress of resyncs.
+//!
+//! [`add_failover_refusals`] then adds which domUs a failover could not start here.
 
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::names::{HostName, ResourceName};
@@ -81,6 +83,7 @@ pub(crate) fn add_failover_refusals(
             cause: StartCause::FailoverOfHost,
             trust_quorum: false,
         };
+        // No peer is asked, so the gate decides by what this host shows.
         let decision =
             wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());
         let may_start = matches!(decision, Decision::Claim(_));

@@ -13,6 +13,7 @@
 
 use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
 use crate::core::contact::Ability;
+use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::protocol::{REFUSAL_PREFIX, Request, RequestKind, without_source_location};
 use crate::peer::printable;
@@ -21,8 +22,8 @@ use std::time::Duration;
 
 impl RemoteHost<'_> {
     /// Runs the command on the peer, and returns its exit code. It asks for tagged lines, and
-    /// repeats the request without that if the peer is too old. `meanwhile` is called while the
-    /// command runs.
+    /// repeats the request without that if the peer is too old. `meanwhile` is called at least
+    /// once a second while the command runs.
     pub(super) fn run_long_command(
         &self,
         console: &dyn Console,
@@ -52,25 +53,12 @@ impl RemoteHost<'_> {
     ) -> Result<i32, PeerError> {
         let mut call = self.ssh_call(request);
         call.limit = None;
-        // A refusal may have several lines. It lasts until the next line of the protocol.
-        let mut is_refusal = false;
-        let mut failure = None;
+        let mut filter = PeerLineFilter::default();
         let mut on_event = |event: ProgramEvent<'_>| {
-            // A peer sends the parts of a failure in one line, and then its English text. That text
-            // is skipped, and the failure is printed from its parts below.
             if let ProgramEvent::Line(line) = event
-                && failure.is_none()
+                && filter.passes(line)
             {
-                failure = reason::of_line(line);
-                let is_answer = protocol_of(line).is_some();
-                // A refusal and ssh's own messages are not printed here. The answer repeats the
-                // refusal, and the error of the call has ssh's messages.
-                is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL_PREFIX));
-                // Only ssh puts a place in its source code before a message.
-                let is_from_ssh = without_source_location(line) != line;
-                if !is_answer && !is_refusal && !is_from_ssh {
-                    self.print_peer_line(console, domu, request, line);
-                }
+                self.print_peer_line(console, domu, request, line);
             }
             meanwhile();
             // A signal does not end ssh: the migration would go on there, unseen.
@@ -87,8 +75,9 @@ impl RemoteHost<'_> {
         }
         let answer = self.read_answer(output);
         let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
-        // A refusal is returned as the error, so it is not printed here as well.
-        if !is_refused && let Some(failure) = failure {
+        // The failure is printed now, in this host's language. The reason of a refusal is not: it
+        // is returned as the error.
+        if !is_refused && let Some(failure) = filter.failure {
             for line in console.language().wrapped_text(&failure, 2).lines() {
                 console.say(To::Err, line);
             }
@@ -115,5 +104,39 @@ impl RemoteHost<'_> {
             let to = lines::classify_untagged(&line, domu, &[&self.host, &self.us]);
             console.say(to, &line);
         }
+    }
+}
+
+/// Picks the messages for the operator out of the lines that come from ssh.
+#[derive(Default)]
+struct PeerLineFilter {
+    /// A refusal has begun. It may have several lines, and lasts until a line of the protocol.
+    is_inside_refusal: bool,
+    /// Why the command has failed, once the peer has sent that in the form that can be translated.
+    failure: Option<Message>,
+}
+
+impl PeerLineFilter {
+    /// Takes the next line, and returns whether it is to be printed.
+    fn passes(&mut self, line: &str) -> bool {
+        // After the reason of a failure, the peer says the same in English. So nothing more is
+        // printed.
+        if self.failure.is_some() {
+            return false;
+        }
+        if protocol_of(line).is_some() {
+            self.failure = reason::of_line(line);
+            self.is_inside_refusal = false;
+            return false;
+        }
+        // The answer repeats a refusal.
+        self.is_inside_refusal |= line.starts_with(REFUSAL_PREFIX);
+        if self.is_inside_refusal {
+            return false;
+        }
+        // A line that begins with `packet.c:` and a place in that file is ssh's own. The error of
+        // the call has those.
+        let is_from_ssh = without_source_location(line) != line;
+        !is_from_ssh
     }
 }

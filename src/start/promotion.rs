@@ -1,11 +1,16 @@
 //! Carries out three steps of a claim for one resource: [`set_fencing`], [`promote`] and
-//! [`check_promoted`], in that order. [`crate::core::start::claim`] has the rules.
+//! [`check_promoted`], in that order. [`crate::core::start::claim`] has the rules. After some
+//! promotions, [`begin_generation_if_primary`] follows.
 //!
-//! `proof` is the gate's reason to believe that no other host uses the resource, for example that
-//! all peers are Secondary, or that the missing ones are dead. It decides which fencing is set, and
-//! whether the promotion may be forced. A *data generation* is DRBD's current UUID. An *other
-//! survivor* is a connected peer whose disk is as new as the one here, while a third disk is
-//! absent.
+//! `proof` is the gate's reason to believe that no other host uses the resource. It decides which
+//! fencing is set, and whether the promotion may be forced. Only two proofs allow force:
+//!
+//! * `DeadPeers`: this start is a failover, in which the absent peers are confirmed to be dead.
+//! * `DeclaredDeadEarlier`: an earlier failover has declared them dead, and DRBD's metadata shows
+//!   that they have not been connected since.
+//!
+//! Say that a resource has disks on A, B and C, A is absent, and B starts the domU. If C is
+//! connected and its disk is as new as B's, C is called the *other survivor*.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
@@ -28,101 +33,10 @@ pub(super) enum PromotionMethod {
     Forced,
 }
 
-/// Promotes the resource. That can leave an other survivor behind, so that it gets no more writes.
-/// [`OtherSurvivors`] tries to prevent it before the promotion, and resyncs such a peer afterwards.
-pub(crate) fn promote(
-    system: &dyn System,
-    drbd: &DrbdState,
-    name: &ResourceName,
-    proof: Proof,
-) -> Result<(), Message> {
-    let survivors = match drbd.configured_resource(name) {
-        Some(file) if other_survivors::has_other_survivors(drbd, name) => {
-            Some(OtherSurvivors::prepare(system, drbd, file))
-        }
-        _ => None,
-    };
-    let promoted = make_primary(system, drbd, name, proof)?;
-    if let Some(survivors) = survivors {
-        survivors.finish(promoted);
-    }
-    Ok(())
-}
-
-/// Makes a Primary of DRBD 9 begin a new data generation without its absent peers, by reading a
-/// block. DRBD would wait for the guest's first request, but the callers need the new UUIDs now, to
-/// tell later whether an absent peer has been connected since. Returns whether the block was read.
-pub(crate) fn begin_generation_if_primary(
-    system: &dyn System,
-    drbd: &DrbdState,
-    name: &ResourceName,
-) -> bool {
-    let (Some(replica), Some(file)) = (drbd.kernel_replica(name), drbd.configured_resource(name))
-    else {
-        return false;
-    };
-    // Without a quorum the read would wait or fail.
-    if drbd.major_version != Some(DrbdVersion::V9)
-        || replica.role != Role::Primary
-        || file.lacks_quorum(replica)
-    {
-        return false;
-    }
-    let read = get_gi::begin_generation(system, file);
-    read.inspect_err(|why| system.log(&why.to_string())).is_ok()
-}
-
-/// Promotes the resource. If DRBD refuses because the data may be old, and the proof allows it,
-/// promotes by force.
-fn make_primary(
-    system: &dyn System,
-    drbd: &DrbdState,
-    name: &ResourceName,
-    proof: Proof,
-) -> Result<PromotionMethod, Message> {
-    match (drbd::promote(system, name), drbd.major_version) {
-        // Force may overrule only a missing peer. A refusal by a connected peer stands, because
-        // that peer may see a Primary that this host does not see.
-        (Err(refusal), Some(version))
-            if proof.allows_force() && refusal.kind == DrbdFailureKind::DataMayBeOld =>
-        {
-            drbd::promote_by_force(system, version, name)?;
-            Ok(PromotionMethod::Forced)
-        }
-        (Err(refusal), _) => Err(refusal.into()),
-        (Ok(()), _) => Ok(PromotionMethod::Normal),
-    }
-}
-
-/// Checks whether the proof still holds after the promotion. `before` is the state at the decision.
-pub(crate) fn check_promoted(
-    system: &dyn System,
-    before: &DrbdState,
-    replica: &Replica,
-    proof: Proof,
-    dead_peers: &[DeadPeer],
-) -> Result<(), Message> {
-    let name = &replica.resource;
-    let file = before.configured_resource(name);
-    let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    // Such a proof says nothing about a peer that was connected at the decision. If that peer is
-    // missing now, it may only be cut off, and be starting the domU as well.
-    if proof.covers_only_known_peers()
-        && let Some(replica_before) = before.kernel_replica(name)
-    {
-        check_no_peer_lost(replica_before, replica)?;
-    }
-    check_after_promotion(replica, file, proof)?;
-    // This proof rests on the metadata at the decision. Since then, a dead host may have come back,
-    // taken the domU, and been cut off again.
-    if proof == Proof::DeclaredDeadEarlier {
-        dead_hosts::check_still_absent(system, before, name, dead_peers)?;
-    }
-    Ok(())
-}
-
-/// Sets the options of [`option_changes`]: fencing is turned on, unless the proof is a quorum. It
-/// is lifted towards the missing peers if the proof lets the promotion go ahead without them.
+/// Sets the options under which the resource is promoted, by [`option_changes`]. As a rule that
+/// turns fencing on, so that DRBD refuses the promotion if a peer is lost meanwhile. With a quorum
+/// no fencing is added. If the proof lets the promotion go ahead without the absent peers, the
+/// fencing is lifted towards those peers, and only towards them.
 ///
 /// This host alone is changed. DRBD negotiates `allow-two-primaries` with a connected peer, and the
 /// promotion needs `fencing` only here.
@@ -134,14 +48,10 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    let proof = match proof {
-        // A failover normally changes no option. If DRBD then refuses, `make_primary` uses force.
-        Proof::DeadPeers if !force_does_harm(system, drbd, name) => return Ok(()),
-        // Otherwise it borrows the options of this proof, which lift the fencing towards the dead
-        // peers. The fencing then causes no refusal that `make_primary` would answer with force.
-        Proof::DeadPeers => Proof::DeclaredDeadEarlier,
-        proof => proof,
+    let Some(proof) = proof_for_options(system, drbd, name, proof) else {
+        return Ok(());
     };
+    // DRBD 8.3 cannot change its fencing at run time, so its drbd.conf must have it.
     if !has_runtime_options(version) {
         return Ok(());
     }
@@ -155,16 +65,31 @@ pub(crate) fn set_fencing(
     drbd::change_options(system, version, &resource.configured, &changes)?;
     // Read the options again: if they have been set, nothing is left to change.
     let after = drbd.replica_with_options(system, name);
-    match after
-        .and_then(|resource| option_changes(&resource, proof))
-        .as_deref()
-    {
+    let changes_left = after.and_then(|resource| option_changes(&resource, proof));
+    match changes_left.as_deref() {
         Some([]) => Ok(()),
         _ => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
     }
 }
 
-/// Whether a failover has to lift the fencing instead of forcing the promotion.
+/// The proof whose options [`set_fencing`] sets. `None`: no option is to be changed.
+fn proof_for_options(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Option<Proof> {
+    match proof {
+        // Fencing may refuse the promotion without the dead peers, and force must be avoided. So
+        // this failover gets the options of a later start, which lift the fencing towards them.
+        Proof::DeadPeers if force_does_harm(system, drbd, name) => Some(Proof::DeclaredDeadEarlier),
+        // Any other failover changes no option. If DRBD then refuses, `make_primary` uses force.
+        Proof::DeadPeers => None,
+        other => Some(other),
+    }
+}
+
+/// Whether a forced promotion would keep another disk from getting the writes of this one.
 fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
     match drbd.major_version {
         // Force would overwrite the bitmap UUID, and the peer could not resync when it is back.
@@ -174,4 +99,104 @@ fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -
         Some(DrbdVersion::V9) => other_survivors::has_other_survivors(drbd, name),
         Some(DrbdVersion::V83) | None => false,
     }
+}
+
+/// Promotes the resource. DRBD 9 can leave the other survivor behind at a promotion, so that it
+/// gets no more writes. [`OtherSurvivors`] tries to prevent that, and resyncs the peer afterwards
+/// if it has happened.
+pub(crate) fn promote(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Result<(), Message> {
+    let survivors = match drbd.configured_resource(name) {
+        Some(configured) if other_survivors::has_other_survivors(drbd, name) => {
+            Some(OtherSurvivors::prepare(system, drbd, configured))
+        }
+        _ => None,
+    };
+    let method = make_primary(system, drbd, name, proof)?;
+    if let Some(survivors) = survivors {
+        survivors.finish(method);
+    }
+    Ok(())
+}
+
+/// Promotes the resource. If DRBD refuses because the data may be old, and the proof allows it,
+/// promotes by force.
+fn make_primary(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    proof: Proof,
+) -> Result<PromotionMethod, Message> {
+    match (drbd::promote(system, name), drbd.major_version) {
+        // `DataMayBeOld` is the kind of refusal that an absent peer causes: no UpToDate disk, no
+        // quorum, or fencing. Any other stands. It may come from a connected peer, which may see a
+        // Primary that this host does not see.
+        (Err(refusal), Some(version))
+            if proof.allows_force() && refusal.kind == DrbdFailureKind::DataMayBeOld =>
+        {
+            drbd::promote_by_force(system, version, name)?;
+            Ok(PromotionMethod::Forced)
+        }
+        (Err(refusal), _) => Err(refusal.into()),
+        (Ok(()), _) => Ok(PromotionMethod::Normal),
+    }
+}
+
+/// Checks whether the proof still holds after the promotion. `before` is DRBD's state when the gate
+/// decided, and `replica` is the resource as it is now.
+pub(crate) fn check_promoted(
+    system: &dyn System,
+    before: &DrbdState,
+    replica: &Replica,
+    proof: Proof,
+    dead_peers: &[DeadPeer],
+) -> Result<(), Message> {
+    let name = &replica.resource;
+    let configured = before.configured_resource(name);
+    let configured = configured.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+    // Some proofs are about the peers that were absent at the decision, and say nothing of one that
+    // was connected. If that one is absent now, it may only be cut off, and be starting the domU
+    // as well.
+    if proof.covers_only_known_peers()
+        && let Some(replica_before) = before.kernel_replica(name)
+    {
+        check_no_peer_lost(replica_before, replica)?;
+    }
+    check_after_promotion(replica, configured, proof)?;
+    // `DeclaredDeadEarlier` rests on the metadata at the decision. Since then, a dead host may have
+    // come back, taken the domU, and been cut off again.
+    if proof == Proof::DeclaredDeadEarlier {
+        dead_hosts::check_still_absent(system, before, name, dead_peers)?;
+    }
+    Ok(())
+}
+
+/// Makes a Primary of DRBD 9 begin a new generation (current UUID) without its absent peers, by
+/// reading a block. Returns whether the block was read.
+///
+/// DRBD would wait for the guest's first request. But the callers need the new UUIDs now, to tell
+/// later whether an absent peer has been connected since.
+pub(crate) fn begin_generation_if_primary(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+) -> bool {
+    let (Some(replica), Some(configured)) =
+        (drbd.kernel_replica(name), drbd.configured_resource(name))
+    else {
+        return false;
+    };
+    // Without a quorum the read would wait or fail.
+    if drbd.major_version != Some(DrbdVersion::V9)
+        || replica.role != Role::Primary
+        || configured.lacks_quorum(replica)
+    {
+        return false;
+    }
+    let read = get_gi::begin_generation(system, configured);
+    read.inspect_err(|why| system.log(&why.to_string())).is_ok()
 }

@@ -14,7 +14,8 @@ const MAX_WIDTH: u16 = 79;
 /// How often a bar is drawn at most.
 const FRAMES_PER_SECOND: u8 = 10;
 
-/// Whether the environment has `NO_COLOR`, or a terminal that shows only text (`TERM=dumb`).
+/// Whether the environment has `NO_COLOR`, no `TERM`, or a terminal that shows only text
+/// (`TERM=dumb`).
 pub(crate) fn wants_plain_text() -> bool {
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
     set("NO_COLOR") || !set("TERM") || env::var_os("TERM").is_some_and(|term| term == "dumb")
@@ -47,7 +48,8 @@ pub(crate) fn total_bar() -> ProgressBar {
     hidden_bar(TOTAL_BAR_LENGTH, template)
 }
 
-/// A bar that is not drawn yet. Its template may use two keys of our own, `{mib}` and `{rest}`.
+/// A bar that is not drawn yet. Its template may use two keys of our own: `{mib}` for the memory
+/// that was copied, and `{rest}` for the time that is left.
 fn hidden_bar(length: u64, template: &str) -> ProgressBar {
     let style =
         ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -56,6 +58,7 @@ fn hidden_bar(length: u64, template: &str) -> ProgressBar {
         .with_style(style.with_key("mib", mib).with_key("rest", time_left))
 }
 
+/// Writes the key `{mib}`.
 fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
     let _ = out.write_str(&copied_text(state.pos(), state.len().unwrap_or_default()));
 }
@@ -71,6 +74,8 @@ fn copied_text(sent: u64, memory: u64) -> String {
     }
 }
 
+/// Writes the key `{rest}`. It is empty once the whole memory has been sent, because it is unknown
+/// how much will be sent again.
 fn time_left(state: &ProgressState, out: &mut dyn fmt::Write) {
     if state.pos() < state.len().unwrap_or_default() {
         let _ = write!(out, "  ETA {:#}", HumanDuration(state.eta()));

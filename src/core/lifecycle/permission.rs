@@ -7,11 +7,14 @@
 //! [`permit`] and [`permit_config`] run on the host that gets the request. [`refusal_to_boot`] and
 //! [`refusal_to_halt`] apply the same rules on the host that will ask, so that a cold move is
 //! refused before the domU is shut down.
+//!
+//! `here` is the domU on the host that gets the request, and `peer` is the host that asks.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::fleet::DomuOnHost;
+use crate::core::lifecycle::notes::StopMark;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::migration::Migration;
@@ -29,15 +32,7 @@ pub(crate) fn permit(
     peer: &HostName,
 ) -> Result<(), Message> {
     let is_permitted = match request {
-        // Any host with the disks may note a `start` of a domU that is not stopped, because that
-        // changes nothing.
-        LifecycleRequest::Mark(mark)
-            if !mark.off && !here.is_kept_off() && peer_has_all_disks(here, peer) =>
-        {
-            true
-        }
-        // A mark that is not newer than the one here has no effect, so anybody may send it.
-        LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
+        LifecycleRequest::Mark(mark) => may_send_mark(here, peer, mark),
         // A `stop` sends its mark first, so the domU must be off here already.
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
         LifecycleRequest::HaltForColdMove(..) => belongs_to(here, peer),
@@ -50,37 +45,59 @@ pub(crate) fn permit(
             // run any more.
             is_gone(here) || belongs_to(here, peer)
         }
-        LifecycleRequest::BootForColdMove(_) => match state_with_peer(here, peer) {
-            // This host is the source of a failed move, and is to start the domU again.
-            Some(MigrationState::Leaving) => true,
-            // This host is the target. That the state file announces the move is not enough,
-            // because any peer can have such an entry written.
-            Some(state) => state.is_incoming() && may_come_from(here, peer),
-            None => false,
-        },
-        // The domU must have gone from here, and DRBD must show that the peer has its disks in use.
+        LifecycleRequest::BootForColdMove(_) => may_ask_to_boot(here, peer),
+        // The peer says that the domU of a cold move runs there now. So the domU must have gone
+        // from here, and DRBD must show that the peer has its disks in use.
         LifecycleRequest::ConfirmColdMove => {
             let is_leaving = state_with_peer(here, peer) == Some(MigrationState::Leaving);
             is_leaving && here.domains.is_empty() && is_used_by(here, peer)
         }
-        // Both say that the domU was started elsewhere. So it must have no domain here, and the
-        // peer must be a host on which it can run.
+        // The peer says that the domU was started on another host, and asks this one to drop a
+        // record: that of its takeover, or that of the old data on which the domU was started. So
+        // the domU must have no domain here, and the peer must be a host on which it can run.
         LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
             here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
-        // This host is to keep the domU in place of its home. So it must have the domU, and must
-        // not be the home itself. If it has a takeover already, the table is not asked about that.
-        LifecycleRequest::TakeOver(_) => {
-            let is_away_from_home =
-                here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
-            !here.domains.is_empty() && is_away_from_home && peer_has_all_resources(here, peer)
-        }
+        LifecycleRequest::TakeOver(_) => may_ask_to_take_over(here, peer),
     };
     if is_permitted {
         Ok(())
     } else {
         Err(denied(here, peer))
     }
+}
+
+/// Whether the peer may tell this host of a `stop` or a `start`.
+fn may_send_mark(here: &DomuSnapshot, peer: &HostName, mark: &StopMark) -> bool {
+    // A mark that is not newer than the one here has no effect, so anybody may send it.
+    if !mark.replaces(here.mark()) {
+        return true;
+    }
+    // The `start` of a domU that is not off leaves it as it is, so any host with the disks may tell
+    // of it.
+    let is_harmless_start = !mark.off && !here.is_kept_off();
+    (is_harmless_start && peer_has_all_disks(here, peer)) || belongs_to(here, peer)
+}
+
+/// Whether the peer may have this host start the domU in a cold move.
+fn may_ask_to_boot(here: &DomuSnapshot, peer: &HostName) -> bool {
+    match state_with_peer(here, peer) {
+        // This host is the source of a failed move, and is to start the domU again.
+        Some(MigrationState::Leaving) => true,
+        // This host is the target. It writes the entry of an incoming domU for any peer that
+        // announces a move, so that entry alone proves nothing.
+        Some(state) => state.is_incoming() && may_come_from(here, peer),
+        None => false,
+    }
+}
+
+/// Whether the peer may have this host keep the domU in place of its home. The domU must be on this
+/// host, and the peer must be a host on which it can run.
+fn may_ask_to_take_over(here: &DomuSnapshot, peer: &HostName) -> bool {
+    // The home cannot stand in for itself, so it gets no new takeover. A takeover that this host
+    // has already may be replaced, whatever its table says.
+    let can_stand_in = here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
+    !here.domains.is_empty() && can_stand_in && peer_has_all_resources(here, peer)
 }
 
 /// The state of the domU's migration from or to this peer, by the state file here.
@@ -98,8 +115,9 @@ fn is_gone(here: &DomuSnapshot) -> bool {
         && here.read_errors.is_empty()
 }
 
-/// Checks that the peer may send a config, which any host with the domU's disks may. The first
-/// config is accepted from any peer, because until then this host does not know the disks.
+/// Checks that the peer may send the domU's config. One link that may lead to the peer, on any
+/// resource of the domU, is enough. The first config is accepted from any peer, because until then
+/// this host does not know the resources.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
     if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
@@ -116,8 +134,8 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
 /// Whether the domU may be the peer's own: as far as this host can tell, the peer is its home, or
 /// runs it.
 fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
-    // The domU is on this host, so the peer does not run it. At home it is nobody else's, and
-    // elsewhere it belongs to those who may fetch it.
+    // The domU is on this host, so the peer does not run it. At home it is nobody else's. Elsewhere
+    // it belongs to the hosts that may fetch it with `reverse`, such as the one that it came from.
     if !here.domains.is_empty() {
         return !here.is_at_home() && here.may_be_fetched_by(peer);
     }
@@ -125,24 +143,34 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
         return true;
     }
     match &here.state_entry {
+        // The peer is the other host of the domU's migration, or its home.
         Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
         // A standby has no file that names the home, so any host with the disks may be the home.
         None => !here.is_at_home() && peer_has_all_disks(here, peer),
     }
 }
 
-/// Whether the domU may come from the peer in a cold move. It must not be off, and the peer must
-/// have all of its resources. If the table here has the domU as its own, the table must also list
-/// the peer, with two exceptions: the domU was asked back, or it comes as a visitor. For a visitor,
-/// the table only says where to forward it.
+/// Whether the domU may come from the peer in a cold move.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let state_entry = here.state_entry.as_ref();
-    let was_asked_back = state_entry.map(|entry| entry.state) == Some(MigrationState::Returning);
-    let home = state_entry.and_then(|entry| entry.home.as_ref());
-    let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
-    !here.is_kept_off()
-        && peer_has_all_resources(here, peer)
-        && (was_asked_back || is_visitor || !own_entry_excludes(here, peer))
+    if here.is_kept_off() || !peer_has_all_resources(here, peer) {
+        return false;
+    }
+    if let Some(entry) = &here.state_entry {
+        // This host has itself asked for the domU, with `reverse`.
+        if entry.state == MigrationState::Returning {
+            return true;
+        }
+        // The domU comes as a visitor. An entry in the table then only says where to forward it.
+        if entry
+            .home
+            .as_ref()
+            .is_some_and(|home| !home.same_host(&here.host))
+        {
+            return true;
+        }
+    }
+    // If the table has the domU as its own, it must list the peer.
+    !own_entry_excludes(here, peer)
 }
 
 /// Why `target` would refuse to start the domU in a cold move from `source`.
@@ -152,23 +180,11 @@ pub(crate) fn refusal_to_boot(
     migration: &Migration,
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
-    // Judge by the target as it will be once the move has been announced to it.
-    let mut announced = target.clone();
-    // A target that has no config yet shows the domU's resources only in its details. They may go
-    // into either list of replicas, because `may_come_from` looks at both alike.
-    let inquired_replicas = target
-        .details()
-        .into_iter()
-        .flat_map(|details| &details.replicas);
-    announced.shared_replicas.extend(inquired_replicas.cloned());
-    announced.state_entry = Some(StateEntry {
-        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
-        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
-    });
-    // An older release makes no exception for a visitor.
-    let is_too_old = !target.capabilities().supports(Ability::ColdVisitWithEntry)
+    // An older release applies its table to a visitor too, unlike `may_come_from`.
+    let is_refused_by_older_release = !target.capabilities().supports(Ability::ColdVisitWithEntry)
         && own_entry_excludes(target, from);
-    if may_come_from(&announced, from) && !is_too_old {
+    let announced = target_after_announcement(source, target, migration);
+    if may_come_from(&announced, from) && !is_refused_by_older_release {
         return None;
     }
     let what = msg!("{} would not start {} for {}", to, domu, from);
@@ -180,7 +196,32 @@ pub(crate) fn refusal_to_boot(
     Some(Objection::new(Check::Host, what, Advice::Do(advice)))
 }
 
-/// Why `source` would refuse to shut the domU down for a cold move that `target` asks for.
+/// The target as it will be when it gets the request to start the domU: the move has been announced
+/// to it, so it has a state entry, and knows the domU's resources.
+fn target_after_announcement(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> DomuSnapshot {
+    let (domu, from) = (&source.domu, &source.host);
+    let mut announced = target.clone();
+    // A target that has no config yet lists no replicas of the domU. Those that it has shown in its
+    // answer to the inquiry are added. Which of its two lists gets them makes no difference to
+    // `may_come_from`.
+    let inquired_replicas = target
+        .details()
+        .into_iter()
+        .flat_map(|details| &details.replicas);
+    announced.shared_replicas.extend(inquired_replicas.cloned());
+    announced.state_entry = Some(StateEntry {
+        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
+        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
+    });
+    announced
+}
+
+/// Why `source` would refuse to shut the domU down for a cold move that `target` asks for: it does
+/// not take the domU for the target's. The advice is to send it from the source instead.
 pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
     if belongs_to(source, target) {
         return None;
@@ -206,12 +247,14 @@ fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
     DomuOnHost::of(here).has_own_entry() && !entry_has_peer
 }
 
+/// Whether the peer has a disk of each of the domU's resources, by drbd.conf.
 fn peer_has_all_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
     let hosts = here.hosts_with_all_disks();
     hosts.iter().any(|host| host.same_host(peer))
 }
 
-/// Whether the peer has all resources of the domU, with or without a disk of its own.
+/// Whether drbd.conf names the peer in each of the domU's resources. Unlike [`peer_has_all_disks`],
+/// this is also true of a peer that is diskless.
 fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     let mut configs = here
         .all_replicas()

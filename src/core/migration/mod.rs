@@ -49,10 +49,10 @@ pub enum Transfer {
     Cold,
 }
 
-/// A migration, as its source sees it. The fields from `reconnected_resources` on are the memory of
-/// the cleanup: `migration/session/settle.rs` sets them, for its next decision.
+/// A migration, as its source sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
+    // What was asked for.
     /// The target.
     pub to: HostName,
     pub transfer: Transfer,
@@ -66,15 +66,21 @@ pub struct Migration {
     pub leave_paused: bool,
     /// Option `-s` of the domU's entry replaces ssh and migrate2.
     pub has_custom_transport: bool,
+
+    // What is known at its beginning.
     /// The domU's home, if that is not the source.
     pub home: Option<HostName>,
     /// The host that the domU came from, if it is a visitor on the source.
     pub came_from: Option<HostName>,
+    /// The time that its state entries get. The cleanup renews it before each decision.
     pub now: Moment,
-    /// The resources for which this migration allowed two Primaries, or all that a cold move hands
-    /// over. They stay in the state file until their options are restored and DRBD is connected,
-    /// because only then is a split brain ruled out.
+    /// In a live migration, the resources for which it allows two Primaries. They stay in the state
+    /// file until their options are restored and DRBD is connected, because only then is a split
+    /// brain ruled out. In a cold move, all own resources of the domU.
     pub affected_resources: Vec<ResourceName>,
+
+    // What the cleanup has done and seen so far. It decides anew after each step, and
+    // `migration/session/settle.rs` keeps these up to date for the next decision.
     /// The resources that the cleanup has tried to connect again. If one is StandAlone afterwards,
     /// it has a split brain.
     pub reconnected_resources: Vec<ResourceName>,
@@ -115,16 +121,18 @@ impl Migration {
     /// Rebuilds a migration from its entry in the state file, which is still there because the
     /// migration is unfinished or its options are not restored yet.
     pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
-        // If a visitor's entry has no home, that is the host which the entry names.
+        // A visitor's entry need not record a home. `entry.host` then counts as the home.
         let visitor_home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
         let (home, came_from) = match entry.state {
-            // An arriving domU counts as a visitor, which it is if it runs here after all.
+            // These entries name the host that the domU came from. An arriving domU is treated as a
+            // visitor, because it is one if it turns out to run here.
             MigrationState::Visiting | MigrationState::Arriving => {
                 (visitor_home(), Some(entry.host.clone()))
             }
             // This entry names the host to which the domU went. The one that it came from is no
             // longer known, so the home stands in for it.
             MigrationState::Passed => (visitor_home(), visitor_home()),
+            // In these entries, no recorded home means that this host is the home.
             MigrationState::Leaving
             | MigrationState::Away
             | MigrationState::Returning
@@ -152,15 +160,15 @@ impl Migration {
         }
     }
 
-    /// Whether the target gets a copy of the source's config before the transfer. In a cold
-    /// `reverse` the target does the work, fetches no config, and starts the domU from its own.
+    /// Whether the target gets a copy of the source's config before the transfer. It gets none in a
+    /// cold `reverse`: the target runs that command, and starts the domU from its own config.
     pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
         let is_fetched_cold = self.is_reverse && self.transfer == Transfer::Cold;
         !is_fetched_cold && source.should_send_config_to(target)
     }
 
-    /// The entry on the source before a cold move. `resources`: those that `recover` has to look
-    /// at.
+    /// The entry on the source before a cold move. `resources` are those that `recover` has to look
+    /// at if the move is interrupted.
     pub(crate) fn entry_when_leaving(
         &self,
         domu: &DomuName,
@@ -204,7 +212,7 @@ impl Migration {
 }
 
 impl DomuSnapshot {
-    /// The names of the domU's own resources that match.
+    /// The names of the domU's own resources that match. For the modules of this folder.
     fn resources_where(&self, matches: impl Fn(&ResourceSnapshot) -> bool) -> Vec<ResourceName> {
         let replicas = self.replicas.iter().filter(|resource| matches(resource));
         replicas
@@ -223,14 +231,15 @@ pub(crate) fn describe_unfinished(entry: &StateEntry) -> Message {
 }
 
 /// Whether the target promotes a resource before the domU has stopped on the source. If the link is
-/// cut in between, the domU goes on there without the last writes on the source.
+/// cut in between, the domU goes on there without the last writes on the source. The decisions
+/// after a migration ask this. `here` is the source, and `there` the target.
 ///
-/// Usually the target promotes later, and DRBD refuses without a connection: a hotplug script
-/// promotes when the disks are attached, migrate2 when the memory is complete, DRBD 9 when the
-/// device is opened. But `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot find the
-/// end of the memory stream.
+/// Usually the target promotes only afterwards, and DRBD refuses that without a connection. A
+/// hotplug script promotes when the disks are attached, and DRBD 9 when the device is opened. A
+/// disk that has neither is promoted by migrate2, when the memory is complete.
 ///
-/// `here` is the source, and `there` the target.
+/// There are two exceptions: `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot find
+/// the end of the memory stream.
 fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &ResourceName) -> bool {
     let needs_migrate2 = || {
         let mut disks = there.disks.iter();

@@ -2,20 +2,23 @@
 //!
 //! Facts that are cheap to read are in every snapshot, as [`Offers`]. The others, such as CPUID
 //! policies or whether some file exists, are looked up only when an [`Inquiry`] asks for them. This
-//! module answers inquiries about this host, and sends them to peers.
+//! file answers inquiries about this host. [`inquiries`] has the side that asks.
+
+mod inquiries;
+
+pub(crate) use inquiries::{Inquiries, InquiryAnswers, add_to_snapshots};
 
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::{DomuName, HostName};
 use crate::core::needs::{Details, Inquiry, Offers};
 use crate::core::protocol::hex;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};
-use crate::peer::{RemoteHost, ssh};
+use crate::peer::ssh;
 use crate::system::{Call, CallError, System};
 use crate::xen::{self, parse::cpuid::policy};
 use sha2::{Digest, Sha256};
@@ -49,11 +52,13 @@ pub(super) fn offers(system: &dyn System) -> Offers {
     }
 }
 
+/// Whether the qemu that xl starts is installed.
 pub(super) fn has_qemu(system: &dyn System) -> bool {
     QEMU.iter().any(|path| exists(system, path) == Some(true))
 }
 
-/// A short hash of the model and the features of the first processor.
+/// A short hash of the model and the features of the first processor. It is equal on two hosts with
+/// the same CPU and microcode.
 fn cpu_digest(system: &dyn System) -> Option<String> {
     const KEYS: [&str; 6] = [
         "vendor_id",
@@ -88,7 +93,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
     }
 }
 
-/// Answers an inquiry of `asker` about this host.
+/// Answers an inquiry about this host. `asker` is the other host of the migration.
 pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
@@ -98,6 +103,8 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     }
     add_disks(system, inquiry, &mut details);
     if inquiry.cpuid {
+        // `xen-cpuid -p` prints Xen's CPUID policies, from which `policy` picks one by its name.
+        // The `Max` policies have the most that a guest of each type can get on this host.
         let text = stdout_of(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
         details.cpuid = HostCpuid {
             pv: policy(&text, "PV Max"),
@@ -116,7 +123,8 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     details
 }
 
-/// Adds what lies below the disks of an inquiry. One that cannot be inspected is left out.
+/// Adds each disk of an inquiry, with the devices and DRBD resources below it. A disk that cannot
+/// be inspected is left out.
 fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     // DRBD's state is read only when a disk needs it. `None`: it could not be read completely.
     let drbd = LazyCell::new(|| {
@@ -125,41 +133,43 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     });
     let mut mappings = MappingCheck::new(system);
     for path in &inquiry.disks {
-        let mut disk = DiskAtPath::default();
         // `top` is the device at the path, with all layers below it.
-        let found = block_layers::layers_below(system, path);
-        if let Ok(top) = &found {
-            disk.is_on_network = top.is_on_network();
-            disk.lvm_uuid = top.lvm_uuid().map(str::to_string);
-        }
-        match found {
-            Ok(top) if top.has_drbd() => {
-                // Without DRBD's state the disk cannot be inspected.
-                let Some(drbd) = &*drbd else { continue };
-                disk.exists = true;
-                disk.stack = top.stack(&drbd.conf.resources);
-                // Another host may have changed a logical volume that several can use, so its
-                // mapping is compared with LVM's metadata. Reading that would hang while DRBD has
-                // suspended its I/O.
-                if let Some(stack) = &disk.stack
-                    && stack.exclusive.is_none()
-                    && !drbd.is_suspended(stack)
-                {
-                    disk.mapping_fault = mappings.first_fault(&top);
-                }
-                add_replicas_below(&disk, drbd, details);
-            }
-            // A disk outside DRBD.
-            Ok(_) => {
-                disk.exists = true;
-                disk.is_swap = block_layers::is_swap(system, path);
-            }
+        let Ok(top) = block_layers::layers_below(system, path) else {
             // A disk that is known to be missing is reported, with `exists` false.
-            Err(_) if exists(system, path) == Some(false) => {}
-            Err(_) => continue,
+            if exists(system, path) == Some(false) {
+                details.disks.insert(path.clone(), DiskAtPath::default());
+            }
+            continue;
+        };
+        let mut disk = DiskAtPath {
+            exists: true,
+            is_on_network: top.is_on_network(),
+            lvm_uuid: top.lvm_uuid().map(str::to_string),
+            ..DiskAtPath::default()
+        };
+        if top.has_drbd() {
+            // Without DRBD's state the disk cannot be inspected.
+            let Some(drbd) = &*drbd else { continue };
+            disk.stack = top.stack(&drbd.conf.resources);
+            if needs_mapping_check(&disk, drbd) {
+                disk.mapping_fault = mappings.first_fault(&top);
+            }
+            add_replicas_below(&disk, drbd, details);
+        } else {
+            disk.is_swap = block_layers::is_swap(system, path);
         }
         details.disks.insert(path.clone(), disk);
     }
+}
+
+/// Whether to compare the kernel's mapping of the disk's logical volumes with LVM's metadata. If
+/// several hosts can use a volume, another one may have changed it.
+fn needs_mapping_check(disk: &DiskAtPath, drbd: &DrbdState) -> bool {
+    disk.stack.as_ref().is_some_and(|stack| {
+        let is_for_several_hosts = stack.exclusive.is_none();
+        // Reading the metadata would hang while DRBD has suspended its I/O.
+        is_for_several_hosts && !drbd.is_suspended(stack)
+    })
 }
 
 /// Adds the replica of each resource below `disk`, unless an earlier disk has added it.
@@ -239,96 +249,4 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
 fn stdout_of(system: &dyn System, call: &Call) -> Option<String> {
     let output = system.run(call).ok().filter(|output| output.is_success())?;
     Some(output.stdout)
-}
-
-/// The inquiries for some migrations, collected so that each host is asked only once.
-/// The key is the name that the host has for itself.
-#[derive(Default)]
-pub(crate) struct Inquiries(BTreeMap<HostName, InquiryForHost>);
-
-/// What one host is to be asked.
-struct InquiryForHost {
-    /// The peer of the migration. If another host is asked, this is the name under which it is
-    /// reached. If this host is asked, it is the peer on whose behalf it answers.
-    peer: HostName,
-    inquiry: Inquiry,
-}
-
-/// The answers of each host, by the name that it has for itself.
-pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
-
-impl Inquiries {
-    /// Adds a migration between this host and `peer`, in either direction.
-    pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
-        self.inquiry_for(source, peer)
-            .add_for_source(source, target);
-        self.inquiry_for(target, peer)
-            .add_for_target(source, target);
-    }
-
-    fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
-        let entry = self.0.entry(snapshot.host.clone());
-        let for_host = entry.or_insert_with(|| InquiryForHost {
-            peer: peer.clone(),
-            inquiry: Inquiry::default(),
-        });
-        &mut for_host.inquiry
-    }
-
-    /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.
-    pub(crate) fn ask(
-        self,
-        system: &dyn System,
-        us: &HostName,
-        connected: Option<&RemoteHost<'_>>,
-    ) -> InquiryAnswers {
-        let mut answers = BTreeMap::new();
-        for (host, InquiryForHost { peer, inquiry }) in self.0 {
-            if inquiry.is_empty() {
-                continue;
-            }
-            let details = if host == *us {
-                answer_inquiry(system, &inquiry, &peer)
-            } else if let Some(connected) = connected.filter(|remote| remote.host == peer) {
-                connected.details(&inquiry)
-            } else {
-                RemoteHost::new(system, us, &peer).details(&inquiry)
-            };
-            answers.insert(host, details);
-        }
-        InquiryAnswers(answers)
-    }
-}
-
-impl InquiryAnswers {
-    /// Adds the answers to the two snapshots of a migration. The source was asked only about the
-    /// guest's CPUID, its local disks and root's ssh, and the target about all that the domU needs.
-    pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
-        if let Some(details) = self.0.get(&source.host) {
-            source.needs.cpuid = details.domus.get(&source.domu).cloned();
-            let disks = details.disks_of(source);
-            if let Some(offers) = &mut source.offers {
-                offers.details.disks = disks;
-                offers.details.root_ssh = details.root_ssh;
-            }
-        }
-        if let (Some(details), Some(offers)) = (self.0.get(&target.host), &mut target.offers) {
-            offers.details = details.for_migration_from(source);
-        }
-    }
-}
-
-/// Completes the snapshots of one migration between this host and `peer`.
-pub(crate) fn add_to_snapshots(
-    system: &dyn System,
-    us: &HostName,
-    peer: &RemoteHost<'_>,
-    source: &mut DomuSnapshot,
-    target: &mut DomuSnapshot,
-) {
-    let mut inquiries = Inquiries::default();
-    inquiries.add(source, target, &peer.host);
-    inquiries
-        .ask(system, us, Some(peer))
-        .add_to_snapshots(source, target);
 }

@@ -17,7 +17,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::str::FromStr;
 
-/// A file that has failed the audit.
+/// A file that has failed the audit, because it is damaged or cannot be read.
 pub(crate) struct FailedFile {
     /// Which kind of file it is.
     pub file: OwnFile,
@@ -25,7 +25,7 @@ pub(crate) struct FailedFile {
     pub why: Message,
 }
 
-/// Collects the files that cannot be read.
+/// Checks files, and collects those that fail.
 pub(super) struct FileAudit<'a> {
     system: &'a dyn System,
     failed: Vec<FailedFile>,

@@ -88,8 +88,9 @@ impl Checks<'_> {
         }
     }
 
-    /// Objects to a snapshot without the disks or the config, unless something else is reported.
-    /// It gives the other checks nothing to object to, which must not count as having passed them.
+    /// Objects if the snapshot of the source, or that of the target, lacks the disks or the config.
+    /// The other checks would find nothing wrong with such a snapshot, and that must not count as
+    /// having passed them. If there is another objection or a read error, that is enough.
     fn check_snapshots_are_complete(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
         for snapshot in [here].into_iter().chain(self.there) {

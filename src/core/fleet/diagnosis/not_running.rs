@@ -1,0 +1,207 @@
+//! The problems of a domU that is down, or that is missing on its home.
+//!
+//! Several hosts may see that, and only one of them reports it, which is normally the home. `on` is
+//! the domU as one host has it.
+//!
+//! Two tests say that a domU is down:
+//!
+//! * `Location::Stopped` is the conclusion from the answers of all hosts together.
+//! * [`Domu::is_stopped_as_seen_by`] asks what DRBD shows on one host: the domU has disks there,
+//!   and the exclusive ones are Secondary on every host that does not count as dead.
+
+use crate::core::advice::Note;
+use crate::core::drbd::Disk;
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::location::{Domu, Location};
+use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::problem::{DomuProblem, Problem};
+use crate::core::fleet::problem_advice::attach_and_compare;
+use crate::core::lifecycle::notes::AbandonedData;
+use crate::core::status_file::MigrationState;
+use crate::core::storage::shared::how_to_prepare;
+use crate::msg;
+
+impl<'a> Domu<'a> {
+    /// The problem of a domU that has no domain on `on`, and whose state file there does not say
+    /// where it is.
+    pub(super) fn absence_problem(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+        // An entry `Here` only stands for a pending cleanup, and does not explain an absence.
+        let is_recorded = on
+            .state_entry
+            .is_some_and(|entry| entry.state != MigrationState::Here);
+        if !on.domains.is_empty() || is_recorded {
+            return None;
+        }
+        // If two hosts take themselves for the home, only the one that the placement names reports.
+        let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
+        if is_home && matches!(self.location, Location::On(..) | Location::PrimaryOn(_)) {
+            // Another host has the domU. That is reported only if DRBD on the home confirms it, by
+            // showing a peer as Primary. On shared resources the roles can confirm nothing.
+            let may_be_in_use = self.is_only_on_shared_resources()
+                || on.exclusive_disk_links().any(DrbdLink::is_primary);
+            return may_be_in_use.then_some(Problem::StartedElsewhere);
+        }
+        if on.missing_disk.is_some() && (is_home || self.reports_in_place_of_home(on)) {
+            return disk_missing(on);
+        }
+        match self.location {
+            // Nothing shows whether another host runs it. If a connection is lost, that is reported
+            // instead.
+            Location::Unknown(_) if is_home && on.is_only_on_shared_resources() => {
+                let is_lost = on.links().any(DrbdLink::is_trying_to_connect);
+                (!is_lost).then_some(Problem::NotRunningHere)
+            }
+            Location::NotFound if is_home => Some(Problem::NotFound),
+            Location::Stopped if self.is_host_to_start_on(on) => Some(
+                self.only_outdated_disks_problem()
+                    .unwrap_or(Problem::Stopped),
+            ),
+            // Another host reports it, or it is not known that the domU is missing.
+            _ => None,
+        }
+    }
+
+    /// Whether `on` has to report in place of the home: it is the host that runs this command, the
+    /// home has not answered, and nothing shows the domU on any host.
+    fn reports_in_place_of_home(&self, on: &DomuOnHost<'a>) -> bool {
+        on.host == self.here().host
+            && self.home_if_answered().is_none()
+            && self.current_host().is_none()
+            && !self.may_be_elsewhere()
+    }
+
+    /// The domU on its home. `None` if the home is unknown, or has not answered.
+    fn home_if_answered(&self) -> Option<&DomuOnHost<'a>> {
+        self.home().and_then(|home| self.on(home))
+    }
+
+    /// Whether a connected Primary that has not answered may run the domU.
+    fn may_be_elsewhere(&self) -> bool {
+        let mut primaries = self.here().links().filter(|link| link.is_primary());
+        primaries.any(|link| link.host().is_none_or(|host| self.on(host).is_none()))
+    }
+
+    /// Whether `on` is the host on which a stopped domU can simply be started. That is its home if
+    /// that has answered, and otherwise the first host that wants it. The host must have the
+    /// config, and must itself see that the domU is stopped.
+    fn is_host_to_start_on(&self, on: &DomuOnHost<'a>) -> bool {
+        // Other rules report an interrupted migration, and a domU that has stopped while away.
+        if self.is_in_migration() || self.hosts.iter().any(|any| self.is_stopped_away(any)) {
+            return false;
+        }
+        let Some(starter) = self
+            .home_if_answered()
+            .or_else(|| self.first_host_that_wants_it())
+        else {
+            return false;
+        };
+        starter.host == on.host && starter.has_config && self.is_stopped_as_seen_by(starter)
+    }
+
+    /// The first host on which something shows that the domU is still wanted. A config alone does
+    /// not show that, because it may be left from a domU that is no longer used.
+    fn first_host_that_wants_it(&self) -> Option<&DomuOnHost<'a>> {
+        // If a disk is missing, it is only a guess that the domU is on DRBD.
+        let is_surely_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
+        self.hosts.iter().find(|on| {
+            let has_table_entry = on.table_hosts.is_some();
+            let starts_at_boot =
+                on.awaits_autostart || (on.has_config_for_boot && is_surely_on_drbd);
+            // A host takes a snapshot only of the domUs that it lists, or that it is asked about.
+            let is_listed_or_asked_about = on.snapshot.is_some();
+            has_table_entry || starts_at_boot || is_listed_or_asked_about
+        })
+    }
+
+    /// The problem of a stopped domU with a resource whose best disk is Outdated, although all of
+    /// its hosts are connected. The last writes may then be only on a disk that has failed.
+    fn only_outdated_disks_problem(&self) -> Option<Problem> {
+        let is_outdated_and_best = |disk: &&DiskOnHost<'_>| {
+            let peers = disk.replica.peers.iter();
+            let mut peer_volumes = peers.flat_map(|peer| &peer.volumes);
+            let mut local_volumes = disk.replica.volumes.iter();
+            local_volumes.any(|volume| volume.disk == Disk::Outdated)
+                && disk.replica.is_connected()
+                && peer_volumes.all(|volume| !volume.disk.may_be_newest())
+        };
+        let mut found = Vec::new();
+        for on in &self.hosts {
+            found.extend(
+                on.exclusive_disks()
+                    .filter(is_outdated_and_best)
+                    .map(|disk| (disk.name(), on.host)),
+            );
+        }
+        // Only the first such resource is reported, with all hosts on which it is Outdated.
+        let (name, _) = *found.first()?;
+        found.retain(|(other, _)| *other == name);
+        Some(Problem::StoppedWithOlderDisk {
+            resource: name.clone(),
+            outdated: found.into_iter().map(|(_, host)| host.clone()).collect(),
+            // If a host has a failed disk of the resource, the advice to attach it again.
+            attach: self
+                .hosts
+                .iter()
+                .find_map(|on| attach_and_compare(on, name)),
+        })
+    }
+
+    /// Whether the state file of `on` has the domU as away, and the domU runs nowhere.
+    pub(super) fn is_stopped_away(&self, on: &DomuOnHost<'a>) -> bool {
+        // Without a disk on DRBD no single host can see the stop, so the location is enough.
+        on.has_state(MigrationState::Away)
+            && self.location == Location::Stopped
+            && (self.is_stopped_as_seen_by(on) || self.disks().next().is_none())
+    }
+
+    /// The problem of a domU that is down and should run, for when no other rule has found
+    /// anything. [`Self::absence_problem`] reports a stop only on a host that can simply start the
+    /// domU, and there may be none.
+    pub(super) fn unexplained_stop(&self) -> Option<DomuProblem> {
+        if self.may_be_kept_off() || self.location != Location::Stopped {
+            return None;
+        }
+        let home = self.home_if_answered()?;
+        let is_on_drbd = !home.disks.is_empty();
+        is_on_drbd.then(|| self.problem_on(home, Problem::Stopped))
+    }
+
+    /// Replaces `Stopped` by `StoppedOnOldData` if a disk holds old data. The start that `Stopped`
+    /// advises would be refused.
+    pub(super) fn replace_stopped_if_on_old_data(&self, found: &mut [DomuProblem]) {
+        for each in found {
+            if each.problem == Problem::Stopped
+                && let Some(old) = self.abandoned_data()
+            {
+                each.problem = Problem::StoppedOnOldData(old.clone());
+            }
+        }
+    }
+
+    /// The record of the old data that a disk of the domU holds, if one does. That is the data
+    /// which a host had when it was declared dead, and which the failover has left behind.
+    pub(crate) fn abandoned_data(&self) -> Option<&'a AbandonedData> {
+        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
+        snapshots.find_map(|snapshot| snapshot.old_data.first())
+    }
+}
+
+/// The problem that a disk of the domU's config is not there, with the steps that may bring it.
+fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
+    let missing = on.missing_disk?;
+    let mut advice = Vec::new();
+    // The disk may appear once one of these shared resources is up and Primary.
+    for name in &missing.may_be_on {
+        let disk = on.disk(name);
+        let replica = disk.map(|disk| disk.replica);
+        let configured = disk.and_then(|disk| disk.configured);
+        advice.extend(how_to_prepare(name, replica, configured));
+    }
+    advice.push(missing.how_to_activate(None));
+    let what = msg!(
+        "not running here, and disk {} ({}) is not there",
+        missing.vdev,
+        missing.target
+    );
+    Some(Problem::DiskMissing(Note::new(what, advice)))
+}

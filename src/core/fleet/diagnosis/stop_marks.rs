@@ -1,0 +1,71 @@
+//! The problems with stop marks. A host that cannot read its mark, or has missed the last `stop` or
+//! `start`, would do the wrong thing at its boot or in a failover.
+//!
+//! The advice is to repeat that command, which tells all hosts again. A domU is *kept off* after
+//! `xen-migrate stop`, until the next `start`.
+
+use crate::core::fleet::location::Domu;
+use crate::core::fleet::problem::{DomuProblem, Problem};
+use crate::core::names::HostName;
+use crate::core::placement::DesiredState;
+
+impl Domu<'_> {
+    /// The problems of the hosts whose marks are unreadable or stale.
+    pub(super) fn stop_mark_problems(&self) -> Vec<DomuProblem> {
+        let mut found = Vec::new();
+        for on in &self.hosts {
+            if let Some(why) = on.stop_mark_error {
+                let repeat_on = self.host_to_stop_or_start_on().clone();
+                found.push(self.problem_on(on, Problem::DamagedMark(why.to_string(), repeat_on)));
+            }
+        }
+        for on in self.hosts_with_stale_stop_mark() {
+            let problem = self.missed_command_problem();
+            found.extend(problem.map(|problem| self.problem_on(on, problem)));
+        }
+        found
+    }
+
+    /// The problem of a host that has missed the last `stop` or `start`.
+    fn missed_command_problem(&self) -> Option<Problem> {
+        match self.current_host() {
+            // The domU runs although it is marked as off. `RunningButKeptOff` reports that.
+            Some(current) if current.is_kept_off() || self.is_kept_off() => None,
+            Some(_) => Some(Problem::MissedStart {
+                repeat_on: self.host_to_tell_others_from().clone(),
+                is_running: true,
+            }),
+            None if self.is_kept_off() => {
+                Some(Problem::MissedStop(self.host_to_tell_others_from().clone()))
+            }
+            // Only in this case would the repeated command start the domU.
+            None => Some(Problem::MissedStart {
+                repeat_on: self.host_to_stop_or_start_on().clone(),
+                is_running: false,
+            }),
+        }
+    }
+
+    /// Where to repeat a command that may really stop or start the domU: on the host that has it,
+    /// else on its home, else on the host that runs this command.
+    fn host_to_stop_or_start_on(&self) -> &HostName {
+        let current = self.current_host().map(|on| on.host);
+        current.or(self.home()).unwrap_or(self.here().host)
+    }
+
+    /// Where to repeat a command that has nothing to stop or start, and only tells the other hosts.
+    /// The host that runs this command is preferred, because another may have no migration key.
+    fn host_to_tell_others_from(&self) -> &HostName {
+        let here = self.here();
+        if here.has_config {
+            here.host
+        } else {
+            self.host_to_stop_or_start_on()
+        }
+    }
+
+    /// Whether the domU is kept off, or a host cannot read its mark, which may be that of a `stop`.
+    pub(super) fn may_be_kept_off(&self) -> bool {
+        self.placement.desired_state != DesiredState::Running
+    }
+}

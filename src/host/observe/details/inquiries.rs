@@ -1,0 +1,107 @@
+//! Asks both ends of a migration for the details that their snapshots leave out.
+//!
+//! [`Inquiries`] collects the questions for one or several migrations, and asks them. The
+//! [`InquiryAnswers`] are then added to the snapshots. One end of each migration is this host,
+//! which answers its inquiry itself.
+
+use super::answer_inquiry;
+use crate::core::names::HostName;
+use crate::core::needs::{Details, Inquiry};
+use crate::core::snapshot::DomuSnapshot;
+use crate::peer::RemoteHost;
+use crate::system::System;
+use std::collections::BTreeMap;
+
+/// The inquiries for some migrations, collected so that each host is asked only once.
+/// The key is the name that the host has for itself.
+#[derive(Default)]
+pub(crate) struct Inquiries(BTreeMap<HostName, InquiryForHost>);
+
+/// What one host is to be asked.
+struct InquiryForHost {
+    /// The end of the migration that is not this host, by the name under which it is reached.
+    peer: HostName,
+    inquiry: Inquiry,
+}
+
+/// The answers of each host, by the name that it has for itself.
+pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
+
+impl Inquiries {
+    /// Adds a migration between this host and `peer`, in either direction.
+    pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
+        self.inquiry_for(source, peer)
+            .add_for_source(source, target);
+        self.inquiry_for(target, peer)
+            .add_for_target(source, target);
+    }
+
+    /// The inquiry for the host of this snapshot, which is empty at first.
+    fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
+        let entry = self.0.entry(snapshot.host.clone());
+        let for_host = entry.or_insert_with(|| InquiryForHost {
+            peer: peer.clone(),
+            inquiry: Inquiry::default(),
+        });
+        &mut for_host.inquiry
+    }
+
+    /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.
+    pub(crate) fn ask(
+        self,
+        system: &dyn System,
+        us: &HostName,
+        connected: Option<&RemoteHost<'_>>,
+    ) -> InquiryAnswers {
+        let mut answers = BTreeMap::new();
+        for (host, InquiryForHost { peer, inquiry }) in self.0 {
+            if inquiry.is_empty() {
+                continue;
+            }
+            let details = if host == *us {
+                // This host answers as if the peer had asked.
+                answer_inquiry(system, &inquiry, &peer)
+            } else if let Some(connected) = connected.filter(|remote| remote.host == peer) {
+                connected.details(&inquiry)
+            } else {
+                RemoteHost::new(system, us, &peer).details(&inquiry)
+            };
+            answers.insert(host, details);
+        }
+        InquiryAnswers(answers)
+    }
+}
+
+impl InquiryAnswers {
+    /// Adds the answers to the two snapshots of a migration. The source was asked only about the
+    /// guest's CPUID, its local disks and root's ssh, and the target about all that the domU needs.
+    pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
+        if let Some(details) = self.0.get(&source.host) {
+            source.needs.cpuid = details.domus.get(&source.domu).cloned();
+            let disks = details.disks_of(source);
+            if let Some(offers) = &mut source.offers {
+                offers.details.disks = disks;
+                offers.details.root_ssh = details.root_ssh;
+            }
+        }
+        if let (Some(details), Some(offers)) = (self.0.get(&target.host), &mut target.offers) {
+            offers.details = details.for_migration_from(source);
+        }
+    }
+}
+
+/// Asks both ends of a single migration, which is between this host and `peer`, and adds their
+/// answers to the snapshots.
+pub(crate) fn add_to_snapshots(
+    system: &dyn System,
+    us: &HostName,
+    peer: &RemoteHost<'_>,
+    source: &mut DomuSnapshot,
+    target: &mut DomuSnapshot,
+) {
+    let mut inquiries = Inquiries::default();
+    inquiries.add(source, target, &peer.host);
+    inquiries
+        .ask(system, us, Some(peer))
+        .add_to_snapshots(source, target);
+}
