@@ -3,7 +3,8 @@
 //! An applet is one of the programs that this executable can be, such as `xen-migrate`. It is
 //! chosen by `argv[0]`, or else by the first argument. [`Applet::read`] returns it with its parsed
 //! arguments, or returns the help or the error to print instead. The second half of this file
-//! adapts clap's help and errors.
+//! adapts clap's help and errors. The verbs of the installer, such as `install`, never get here:
+//! `applets::main` handles them first.
 
 use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
@@ -39,8 +40,8 @@ pub(super) enum Applet {
     SendStream(SendStreamCli),
 }
 
-/// The text of `--help` or `--version`, or an error in the command line: where to print it, the
-/// text, and the exit code.
+/// What to print instead of running an applet: where to print it, the text, and the exit code. The
+/// text is an error in the command line, or what `--help`, `--version` or `unit` prints.
 pub(super) type HelpOrError = (To, String, i32);
 
 /// A name under which the executable can be called.
@@ -51,7 +52,8 @@ pub(super) struct AppletEntry {
     read: fn(&str, &[String], &Language) -> Result<Applet, HelpOrError>,
 }
 
-/// All applets. The first three have links in `bin`.
+/// All applets. The first three are commands, which `symlinks.sh` links in `bin`. The others are
+/// run by Xen and by Pacemaker.
 pub(super) const APPLETS: [AppletEntry; 5] = [
     AppletEntry {
         name: "xen-migrate",
@@ -121,8 +123,9 @@ impl Applet {
                 None => (To::Err, format!("{name}: no such unit"), USAGE_ERROR),
             }),
             Some(other) => {
-                let (other, list) = (format!("{other:?}"), applet_overview(&name));
-                let text = msg!("{}: there is no applet {}\n{}", name, other, list);
+                let quoted = format!("{other:?}");
+                let list = applet_overview(&name);
+                let text = msg!("{}: there is no applet {}\n{}", name, quoted, list);
                 Err((To::Err, language.text(&text), USAGE_ERROR))
             }
         }
@@ -152,7 +155,7 @@ impl Applet {
             Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::SendStream(_) => false,
             // Its error is for the person who has run `xl create`.
             Applet::BlockDrbd(_) => true,
-            // The daemon writes to the log. The other three are hidden verbs for programs.
+            // The daemon writes to the log. Only programs use `Keep`, `Bound` and `InitInfo`.
             Applet::XenDrbdAuto(cli) => !matches!(
                 cli.verb,
                 XenDrbdAutoVerb::Daemon { .. }
@@ -186,6 +189,7 @@ fn as_nagios_unknown((to, text, exit_code): HelpOrError) -> HelpOrError {
         return (to, text, exit_code);
     }
     let (text, exit_code) = PluginOutput::of_usage_error(&text).text_and_exit_code();
+    // `Machine` is standard output, for a program.
     (To::Machine, text, exit_code)
 }
 

@@ -27,7 +27,7 @@ pub(crate) enum Subject {
     Migration(DomuName, HostName),
     /// The way back of a domU from a host.
     Return(DomuName, HostName),
-    /// A domain or a resource that need not belong to a domU.
+    /// A Xen domain or a DRBD resource, by its own name: there may be no domU for it.
     DomainOrResource(String),
     /// Resources that belong to no single domU.
     Drbd,
@@ -83,6 +83,7 @@ impl Diagnostic {
 }
 
 impl Subject {
+    /// The domU, if the subject is a single one or its migration.
     pub(crate) fn domu(&self) -> Option<&DomuName> {
         match self {
             Subject::Domu(domu) | Subject::Migration(domu, _) | Subject::Return(domu, _) => {
@@ -124,6 +125,7 @@ impl From<&DomuName> for Subject {
     }
 }
 
+/// Lets [`Diagnostic::new`] take a borrowed subject, like a borrowed name.
 impl From<&Subject> for Subject {
     fn from(subject: &Subject) -> Subject {
         subject.clone()

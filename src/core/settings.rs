@@ -5,6 +5,8 @@
 //! BWLIMIT=500Mbit
 //! COMPRESS=auto
 //! ```
+//!
+//! [`shell_value`] reads one value from such a file of another program, such as `xendomains`.
 
 use crate::core::file_error::{Fault, quoted};
 use crate::core::message::Message;
@@ -15,7 +17,7 @@ use std::time::Duration;
 
 /// The longest pause between two starts at boot. It is limited because other commands wait for
 /// those starts only for a limited time.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const LONGEST_PAUSE_BETWEEN_STARTS: Duration = Duration::from_secs(300);
 
 /// The longest time in a setting, 10,000 years. A longer one is cut to this, because it would
 /// overflow the clock.
@@ -41,6 +43,7 @@ pub(crate) enum SettingsFile {
 pub(crate) struct HostSettings {
     /// The bandwidth limit and compression of the migrations that this host sends.
     pub wire: WireOptions,
+    /// The limit for the guest's pause at the handover of a migration, as with `--max-pause`.
     pub max_pause: Option<MaxPause>,
     /// The operator accepts that, if a host dies, the others lack the memory for all its domUs.
     pub accepts_low_memory: bool,
@@ -151,7 +154,7 @@ impl HostSettings {
                     parse_pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
             }
             "DEADLINE" => self.evacuation_deadline = parse_time(value)?,
-            // Only `WAIT` is left.
+            // `WAIT`, the last of `setting_names`. A new setting needs its own arm above.
             _ => self.return_timeout = parse_time(value)?,
         }
         Ok(())
@@ -230,7 +233,7 @@ fn parse_pause(value: &str) -> Option<Duration> {
     }
     let seconds = value.parse().map(Duration::from_secs);
     let time = seconds.or_else(|_| humantime::parse_duration(value)).ok()?;
-    (time <= LONGEST_PAUSE).then_some(time)
+    (time <= LONGEST_PAUSE_BETWEEN_STARTS).then_some(time)
 }
 
 #[cfg(test)]

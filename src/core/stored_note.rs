@@ -3,8 +3,9 @@
 //! A message consists of parts: sentences that can be translated, commands, and plain text. A note
 //! is a message with advice. Each is stored twice:
 //!
-//! * As English text, which is all that released versions read. See `as_lines` and `from_text`.
-//! * As its parts, under a key that those versions ignore, so that a newer reader can translate it
+//! * As English text, which is all that older releases read. `as_lines` and `from_text` are the
+//!   helpers for serde.
+//! * As its parts, under a key that those releases ignore, so that a newer reader can translate it
 //!   and tell the advice apart. See [`StoredMessage`] and [`StoredNote`].
 
 use crate::core::advice::{Advice, Note};
@@ -12,7 +13,7 @@ use crate::core::message::{Message, MessagePart};
 use crate::core::names::HostName;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// For `#[serde(with)]`: a note as released versions have it in the boot state. That is one text,
+/// For `#[serde(with)]`: a note as older releases have it in the boot state. That is one text,
 /// with each advice on an indented line.
 pub(crate) mod as_lines {
     use crate::core::advice::{Advice, Note};
@@ -35,7 +36,7 @@ pub(crate) mod as_lines {
     }
 }
 
-/// Reads a message as released versions have it in the boot state.
+/// For `#[serde(deserialize_with)]`: a message as older releases have it in the boot state.
 pub(crate) fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
     String::deserialize(deserializer).map(Message::of_older_release)
 }
@@ -51,7 +52,7 @@ enum StoredPart {
     Command {
         command: String,
     },
-    /// The sentence is English, so a release that does not have it can show it all the same.
+    /// The sentence is stored in English, so a release without a translation can still show it.
     Sentence {
         sentence: String,
         values: Vec<StoredMessage>,

@@ -3,6 +3,7 @@
 mod ask;
 mod boot_domus;
 mod dependents;
+mod elsewhere;
 mod local;
 pub(crate) mod own_inventory;
 pub(crate) mod survivors;
@@ -14,9 +15,9 @@ pub(crate) use ask::{
     ask_transitively, ask_with_optional_hosts, ask_witnesses,
 };
 pub(crate) use dependents::{dependents, dependents_in};
+pub(crate) use elsewhere::{
+    advice_at_home, advice_through_home, other_host_of_domu, redirect_to_right_host,
+};
 pub(crate) use local::{LocalStatus, full_inventory, known_domus, unmanaged_domains};
 pub(crate) use table_faults::table_faults;
-pub(crate) use unknown_names::{
-    KnownNames, advice_at_home, advice_through_home, check_except_option, check_host_name,
-    domu_not_found, other_host_of_domu, redirect_to_right_host,
-};
+pub(crate) use unknown_names::{KnownNames, check_except_option, check_host_name, domu_not_found};

@@ -1,26 +1,22 @@
-//! Builds the error and the advice for a command line that names an unknown domU or host, or a domU
-//! that is on another host.
-//!
-//! The best advice needs to know where the domU is, so some of these functions ask the other hosts.
-//! They do that only if a person has typed the command (`context.typed_command`).
+//! Builds the error for a command line that names a domU or a host that is not found: in
+//! `--except`, as the domU of a command, or as a host.
 
-use super::ask_all;
+use super::elsewhere::{other_host_of_domu, redirect_to_right_host};
 use super::local::known_domus;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
-use crate::core::right_host::{CommandIntent, WayThroughHome, runs_elsewhere_message};
+use crate::core::right_host::{CommandIntent, runs_elsewhere_message};
 use crate::core::similar::most_similar;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_lists;
 use crate::msg;
-use crate::system::System;
 
-/// Where a command finds its domUs.
+/// Where a command finds its domUs: on this host alone, or on all hosts that it has asked.
 #[derive(Clone, Copy)]
 pub(crate) enum KnownNames<'a> {
     Here(&'a HostState),
@@ -28,7 +24,7 @@ pub(crate) enum KnownNames<'a> {
 }
 
 /// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would
-/// not be left out. Warns of one that the command would leave alone anyway.
+/// not be left out. Warns of a domU that the command would leave alone anyway, by `is_affected`.
 pub(crate) fn check_except_option(
     context: Context<'_>,
     except: &[DomuName],
@@ -42,6 +38,8 @@ pub(crate) fn check_except_option(
             }
             KnownNames::Here(_) => {}
             KnownNames::InFleet(fleet) => {
+                // These are the fleet's domUs, and those of `except` of which some host has only a
+                // config. A name that no host knows is not among them.
                 let domus = fleet.domus_including(except).into_iter();
                 let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
                 if !names.contains(domu) {
@@ -84,72 +82,14 @@ pub(crate) fn domu_not_found(
     Failure::new(Exit::Usage, text)
 }
 
-/// Asks the other hosts where the domU is, and tells where to type the command that has named it.
-/// `None`: they do not know, or no person has typed the command.
-pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> Option<Note> {
-    let typed = context
-        .typed_command
-        .filter(|typed| typed.domus.contains(domu))?;
-    let fleet = ask_all(context, &typed.domus).ok()?;
-    let own_list = domu_lists::read_own(context.system).list;
-    // The domU may be unknown only because its home has lost its entry in the table.
-    if typed.intent != CommandIntent::Failover
-        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu, Some(&own_list))
-    {
-        return Some(note);
-    }
-    let named = fleet.domus_including(&typed.domus);
-    let this_domu = named.iter().find(|other| other.name == *domu)?;
-    typed.redirection(this_domu, &named)
-}
-
-/// The advice to type `command` at the home of a visiting domU, to bring it there. If a person has
-/// typed the present command, the home is first asked whether it would take the domU.
-pub(crate) fn advice_at_home(
-    context: Context<'_>,
-    domu: &DomuName,
-    home: &HostName,
-    command: Advice,
-) -> Advice {
-    let advice = ask_home(context, domu, home, |on_host| {
-        on_host.how_to_receive(command.clone())
-    });
-    advice.unwrap_or_else(|| command.on(home))
-}
-
-/// The advice to take a visitor to a third host by way of its home. If a person has typed the
-/// present command, the home is first asked whether it would send the domU there.
-pub(crate) fn advice_through_home(
-    context: Context<'_>,
-    home: &HostName,
-    way: WayThroughHome<'_>,
-) -> Advice {
-    let advice = ask_home(context, way.domu, home, |on_host| way.advice(on_host));
-    advice.unwrap_or_else(|| way.commands().on(home))
-}
-
-/// Asks the hosts about the domU, and makes advice from what its home shows. `None`: no person has
-/// typed the command, or the home does not answer.
-fn ask_home(
-    context: Context<'_>,
-    domu: &DomuName,
-    home: &HostName,
-    advise: impl FnOnce(&DomuOnHost<'_>) -> Advice,
-) -> Option<Advice> {
-    // Nobody is asked unless a person has typed the command.
-    context.typed_command?;
-    let fleet = ask_all(context, std::slice::from_ref(domu)).ok()?;
-    let domu = fleet.domu(domu);
-    domu.on(home).map(advise)
-}
-
-/// Tells the new name of an unknown domU, if its home's list shows that its disks now belong to
-/// another one.
+/// Tells the new name of a domU that this host does not know. The lists that the other hosts have
+/// sent show a rename: the domU is marked as removed, and another domU has the same disks.
 fn note_if_renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
     if host_state.knows_domu(context.system, domu) {
         return None;
     }
     let lists = domu_lists::all_received(context.system);
+    // Many domUs have their volumes on a shared resource, so that resource alone identifies none.
     let is_shared = |name: &ResourceName| host_state.has_guest_on_top(context.system, name);
     let (home, new) = lists
         .iter()
@@ -175,6 +115,7 @@ fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
     hosts.find(|host| *host == name.as_str())?.parse().ok()
 }
 
+/// The failure for a host in the place of a domU. `failover HOST` gets the advice `failover ALL`.
 fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
     let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
     let is_failover = context
@@ -187,6 +128,7 @@ fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
     }
 }
 
+/// Says that no domU has this name, and offers a similar name, or else some of the `known` ones.
 fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
     if let Some(similar) = most_similar(domu.as_str(), known) {
         msg!("domU '{}' not found. Did you mean {}?", domu, similar)
@@ -198,32 +140,14 @@ fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
     }
 }
 
-/// The other host that has the domU, as far as this one can tell. Without a config here, its
-/// resource is taken to have its name.
-pub(crate) fn other_host_of_domu(
-    system: &dyn System,
-    host_state: &HostState,
-    domu: &DomuName,
-) -> Option<HostName> {
-    let mut resource = domu.as_str().parse().ok();
-    // A shared resource does not show where one domU runs, so it is not used for the guess.
-    resource.take_if(|name| host_state.has_guest_on_top(system, name));
-    let snapshot = host_state
-        .snapshot(system, domu, resource.as_slice(), SnapshotPurpose::General)
-        .ok()?;
-    let domu = Domu::of(&snapshot);
-    // The first host that `status` would show for it.
-    let host = *domu.host_column().first()?;
-    (*host != host_state.host).then(|| host.clone())
-}
-
 /// Refuses a host name that no host knows. A mistyped name must not pass for a host without domUs.
 pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
     let named = fleet
         .inventories()
         .into_iter()
         .flat_map(|inventory| inventory.known_hosts());
-    // With `floating` resources, only its list shows a host's name.
+    // With `floating` resources, drbd.conf names no hosts. A peer's name may then be known only
+    // because the peer has sent its list of domUs.
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
     if has_host(&known, host) {
         return Ok(());

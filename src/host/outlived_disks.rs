@@ -1,8 +1,8 @@
 //! Records and finds the [`OutlivedDisk`]s of this host: failed disks of peers, without which a
 //! guest here has gone on running. The record shows a later start that the newest data is here.
 //!
-//! A note is a file in `/run` with DRBD's bitmap UUIDs for that peer, which tell since when this
-//! disk has been ahead of it. The note counts only while DRBD still shows the same UUIDs.
+//! A record is a file in `/run` with DRBD's bitmap UUIDs for that peer, which tell since when this
+//! disk has been ahead of it. The record counts only while DRBD still shows the same UUIDs.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
@@ -17,8 +17,8 @@ fn path(name: &ResourceName) -> PathBuf {
     PathBuf::from(format!("/run/xen-migrate/outlived-{name}.json"))
 }
 
-/// Notes a peer's failed disk, for a resource that a guest has used until now. An error is only
-/// logged: without the note, a start is refused.
+/// Records a peer's failed disk, for a resource that a guest has used until now. An error is only
+/// logged, because a missing record is safe: the next start is then refused.
 pub(crate) fn record_failed_peer_disk(
     system: &dyn System,
     version: Option<DrbdVersion>,
@@ -40,15 +40,16 @@ pub(crate) fn record_failed_peer_disk(
     }
 }
 
-/// The notes about these resources that still hold.
+/// The records about these resources that still hold.
 pub(crate) fn find(
     system: &dyn System,
     drbd: &DrbdState,
     names: &[&ResourceName],
 ) -> Vec<OutlivedDisk> {
-    let valid_note = |name: &&ResourceName| {
+    let valid_record = |name: &&ResourceName| {
         let replica = drbd.kernel_replica(name)?;
-        // The note holds only while the peer still has no disk, and the UUIDs are the same.
+        // The record holds only while the peer still has no disk, and the UUIDs are the same. The
+        // first is checked at once, so that usually no file is read.
         peer_without_disk(replica)?;
         let bytes = system.read(&path(name)).ok()?;
         let recorded: OutlivedDisk = serde_json::from_slice(&bytes).ok()?;
@@ -60,7 +61,7 @@ pub(crate) fn find(
         )?;
         (current == recorded).then_some(current)
     };
-    names.iter().filter_map(valid_note).collect()
+    names.iter().filter_map(valid_record).collect()
 }
 
 /// The peer's failed disk, as DRBD shows it now. `None` unless DRBD is 8.4 or 9, the peer has lost
@@ -72,6 +73,7 @@ fn inspect(
     replica: &Replica,
 ) -> Option<OutlivedDisk> {
     let peer = peer_without_disk(replica)?;
+    // `get_gi` reads the UUIDs only of these versions.
     if !matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
         return None;
     }

@@ -16,105 +16,31 @@ use crate::core::status_file::{MigrationState, StateEntry};
 pub(crate) struct EntryCorrection {
     /// The entry of this host, as it should be.
     pub state_entry: StateEntry,
-    /// The hosts whose state files still have it as their visitor.
+    /// The hosts whose state files still have the domU as their visitor.
     pub former_hosts: Vec<HostName>,
 }
 
-/// Whether `from` is StandAlone towards `to` on a disk that only this domU uses.
-fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
-    let mut links = from.exclusive_disk_links();
-    links.any(|link| link.is_standalone() && link.leads_to(to.host))
-}
-
 impl Domu<'_> {
-    /// The domU on each other host that has answered. `hosts` begins with this one.
+    /// The domU on each other host that has answered.
     pub(crate) fn on_other_answering_hosts(&self) -> &[DomuOnHost<'_>] {
+        // The first of `hosts` is this host.
         &self.hosts[1..]
     }
 
-    /// The host with which `recover` works. It is the first of these that exists:
-    ///
-    /// 1. the other host of an unfinished migration in the state file here;
-    /// 2. a host with a second domain of the domU;
-    /// 3. the host that the state entry here names;
-    /// 4. a host that has an unfinished migration with this one;
-    /// 5. a host with a domain of the domU, if the table here has the domU;
-    /// 6. the other side of a split brain, or a host that has disconnected from this one;
-    /// 7. the first host of the table entry, or else the only other host with all the disks.
+    /// The host with which `recover` works. The first rule that finds one decides: hosts with
+    /// which something may have to be cleaned up come first, and the usual partner last.
     pub(crate) fn recovery_peer(&self) -> Option<HostName> {
-        let (here, others) = (self.here(), self.on_other_answering_hosts());
-        let recorded = here.state_entry.map(|entry| &entry.host);
-        if here.state_entry.is_some_and(StateEntry::is_unfinished) {
-            return recorded.cloned();
-        }
-        let with_domain = others.iter().find(|on_host| !on_host.domains.is_empty());
-        // A second domain comes before everything but an unfinished migration, because one of the
-        // two must not be unpaused.
-        if let Some(second) = with_domain
-            && here.domain().is_some()
-        {
-            return Some(second.host.clone());
-        }
-        if let Some(host) = recorded {
-            return Some(host.clone());
-        }
-
-        let waiting = others.iter().find(|on_host| {
-            on_host
-                .state_entry
-                .is_some_and(|entry| entry.is_unfinished() && entry.host.same_host(here.host))
-        });
-        if let Some(waiting) = waiting {
-            return Some(waiting.host.clone());
-        }
-        // The host with its domain counts only if the table here has the domU. A mere standby has
-        // no part in its migrations.
-        if let Some(visited) = with_domain
-            && here.table_hosts.is_some()
-        {
-            return Some(visited.host.clone());
-        }
-
-        if let Some(host) = self.other_side_of_split() {
-            return Some(host.clone());
-        }
-        if let Some(host) = self.disconnected_table_host() {
-            return Some(host.clone());
-        }
-        if let Some(host) = here.table_hosts.and_then(<[HostName]>::first) {
-            return Some(host.clone());
-        }
-        let candidates = here.snapshot?.hosts_with_all_disks();
-        match &candidates[..] {
-            [only] => Some(only.clone()),
-            _ => None,
-        }
-    }
-
-    /// A host of the domU's table entry that is StandAlone towards this one, while this one is not
-    /// StandAlone towards it. To DRBD here, such a host looks as if it were off.
-    fn disconnected_table_host(&self) -> Option<&HostName> {
         let here = self.here();
-        here.table_hosts?.iter().find(|host| {
-            self.on(host).is_some_and(|on_host| {
-                is_standalone_towards(on_host, here) && !is_standalone_towards(here, on_host)
-            })
-        })
-    }
-
-    /// The host on the other side of a split brain, if both sides are still connected to a third
-    /// host. That happens to two standbys, while the home is connected to both. A replica that is
-    /// disconnected from all others counts as a stray one, not as a side.
-    fn other_side_of_split(&self) -> Option<&HostName> {
-        let here = self.here();
-        let has_connected_peer =
-            |on_host: &DomuOnHost<'_>| on_host.exclusive_disk_links().any(DrbdLink::is_connected);
-        let other = self.on_other_answering_hosts().iter().find(|on_host| {
-            let are_disconnected =
-                is_standalone_towards(here, on_host) || is_standalone_towards(on_host, here);
-            are_disconnected && has_connected_peer(here) && has_connected_peer(on_host)
-        })?;
-        Some(other.host)
+        let peer = partner_of_unfinished_migration(self)
+            .or_else(|| host_of_second_domain(self))
+            .or_else(|| here.state_entry.map(|entry| &entry.host))
+            .or_else(|| host_waiting_for_this_one(self))
+            .or_else(|| visited_host(self))
+            .or_else(|| other_side_of_split(self))
+            .or_else(|| disconnected_table_host(self))
+            .or_else(|| here.table_hosts.and_then(<[HostName]>::first));
+        peer.cloned()
+            .or_else(|| only_other_host_with_all_disks(self))
     }
 
     /// The correction of this host's state entry. `None`: it is right, or more is wrong than the
@@ -130,8 +56,11 @@ impl Domu<'_> {
             return None;
         }
         let host = self.location.host()?;
-        // The entry is not outdated if the host that it names has the domU, or has forwarded it.
-        if !self.is_location_certain() || !self.is_entry_outdated(here, entry) {
+        if !self.is_location_certain() {
+            return None;
+        }
+        // The entry is right if the host that it names has the domU, or has forwarded it.
+        if !self.is_entry_outdated(here, entry) {
             return None;
         }
         let former_hosts = self
@@ -158,4 +87,83 @@ impl Domu<'_> {
             _ => self.is_shown_by_drbd(),
         }
     }
+}
+
+// The rules of `recovery_peer`, in its order.
+
+/// The other host of an unfinished migration in the state file here.
+fn partner_of_unfinished_migration<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    let entry = domu.here().state_entry?;
+    entry.is_unfinished().then_some(&entry.host)
+}
+
+/// Another host with a domain of the domU, while there is one here too. `recover` has to see both
+/// domains, or it could unpause one while the other runs.
+fn host_of_second_domain<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    other_host_with_domain(domu).filter(|_| domu.here().domain().is_some())
+}
+
+/// A host whose state file has an unfinished migration with this host.
+fn host_waiting_for_this_one<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    let us = domu.here().host;
+    let is_waiting = |entry: &StateEntry| entry.is_unfinished() && entry.host.same_host(us);
+    let mut others = domu.on_other_answering_hosts().iter();
+    let waiting = others.find(|on_host| on_host.state_entry.is_some_and(is_waiting))?;
+    Some(waiting.host)
+}
+
+/// Another host with a domain of the domU, if the table here has the domU. Otherwise this host is a
+/// mere standby, and has no part in the domU's migrations.
+fn visited_host<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    other_host_with_domain(domu).filter(|_| domu.here().table_hosts.is_some())
+}
+
+/// The host on the other side of a split brain among three or more replicas. For example, two
+/// standbys are StandAlone towards each other, while the home is connected to both.
+///
+/// Both sides must still have some connection. A replica that is disconnected from all others is
+/// not taken for a side.
+fn other_side_of_split<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    let here = domu.here();
+    let has_connected_peer =
+        |on_host: &DomuOnHost<'_>| on_host.exclusive_disk_links().any(DrbdLink::is_connected);
+    let other = domu.on_other_answering_hosts().iter().find(|on_host| {
+        let are_disconnected =
+            is_standalone_towards(here, on_host) || is_standalone_towards(on_host, here);
+        are_disconnected && has_connected_peer(here) && has_connected_peer(on_host)
+    })?;
+    Some(other.host)
+}
+
+/// A host of the domU's table entry that is StandAlone towards this one, while this one is not
+/// StandAlone towards it. To DRBD here, such a host looks as if it were off.
+fn disconnected_table_host<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    let here = domu.here();
+    here.table_hosts?.iter().find(|host| {
+        domu.on(host).is_some_and(|on_host| {
+            is_standalone_towards(on_host, here) && !is_standalone_towards(here, on_host)
+        })
+    })
+}
+
+/// The other host that has all the domU's disks, if there is exactly one.
+fn only_other_host_with_all_disks(domu: &Domu<'_>) -> Option<HostName> {
+    let candidates = domu.here().snapshot?.hosts_with_all_disks();
+    match &candidates[..] {
+        [only] => Some(only.clone()),
+        _ => None,
+    }
+}
+
+/// The first of the other hosts that has a domain of the domU.
+fn other_host_with_domain<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
+    let mut others = domu.on_other_answering_hosts().iter();
+    let with_domain = others.find(|on_host| !on_host.domains.is_empty())?;
+    Some(with_domain.host)
+}
+
+/// Whether `from` is StandAlone towards `to` on a disk that only this domU uses.
+fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
+    let mut links = from.exclusive_disk_links();
+    links.any(|link| link.is_standalone() && link.leads_to(to.host))
 }

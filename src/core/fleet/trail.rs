@@ -5,6 +5,8 @@
 //!
 //! The inventories of a [`Fleet`](super::Fleet) cannot replace this search, because a migration
 //! needs a snapshot that was taken under the domU's lock.
+//!
+//! If neither of two hosts has the domU, [`third_primary`] tells where DRBD shows it instead.
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
@@ -80,8 +82,10 @@ impl Trail {
     }
 }
 
-/// The hosts that DRBD shows as Primary. A resource with only two hosts is left out: the table has
-/// its peer already, perhaps under a name that drbd.conf does not have.
+/// The hosts that DRBD shows as Primary.
+///
+/// A resource with only two hosts is left out. The caller knows its only peer from the table, and
+/// begins the trail with it, perhaps under a name that drbd.conf does not have.
 fn primary_hosts(snapshot: &DomuSnapshot, sources: TrailSources) -> Vec<HostName> {
     if sources == TrailSources::StateFiles {
         return Vec::new();
@@ -100,8 +104,8 @@ fn primary_hosts(snapshot: &DomuSnapshot, sources: TrailSources) -> Vec<HostName
         .collect()
 }
 
-/// The link to a Primary that is neither of these two hosts. Only DRBD 9 has more than two
-/// replicas, and it names its connections.
+/// The link to a Primary that is neither of these two hosts. A connection without a name does not
+/// count: it is one of DRBD 8, which has only two replicas.
 pub(crate) fn third_primary<'a>(
     here: &'a DomuSnapshot,
     there: &'a DomuSnapshot,

@@ -34,11 +34,12 @@ const IS_ZSTD: u32 = 1 << 31;
 /// The level of zstd. Higher levels save a few percent, and no longer fill a link of 1 Gbit/s.
 const ZSTD_LEVEL: i32 = 1;
 
-/// How the content of a frame is compressed.
+/// How the content of a frame is compressed. The order is from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Packing {
+    /// Not at all.
     Plain,
-    /// LZ4.
+    /// LZ4, the faster of the two methods.
     Lz4,
     /// zstd. Its output is a quarter smaller than that of LZ4, and it costs the two ends together
     /// 50% more work.
@@ -192,8 +193,8 @@ impl FrameEncoder {
 /// Reads and checks the frames of one stream.
 ///
 /// It needs one buffer of [`MAX_FRAME_CONTENT`] bytes and the tables of zstd, whatever it reads.
-/// zstd unpacks straight into the piece, so it allocates no window of the size that a frame asks
-/// for.
+/// zstd unpacks straight into the piece. So it needs no buffer of its own for recent output (its
+/// *window*), whose size the sender could choose.
 pub struct FrameDecoder<R> {
     from: R,
     checksum: Hasher,
@@ -216,7 +217,8 @@ impl<R: Read> FrameDecoder<R> {
     pub(crate) fn decode(&mut self, mut piece: Piece) -> Result<Option<Piece>, BadFrame> {
         let truncated = |_: io::Error| BadFrame::Truncated;
         let mut header = [0; HEADER_SIZE];
-        // The stream may end before the first byte of a header, but nowhere else.
+        // The stream may end before the first byte of a header, but nowhere else. An error in
+        // reading that byte counts as the end too.
         let (first, rest) = header.split_at_mut(1);
         if self.from.read_exact(first).is_err() {
             return Ok(None);

@@ -1,0 +1,79 @@
+//! The arguments of the verb `details`, which spell an [`Inquiry`]: `cpuid domu=web file=2f78`.
+
+use super::MAX_REQUEST_BYTES;
+use super::encoding::{decode_hex, hex};
+use crate::core::needs::Inquiry;
+
+/// The arguments of `details`. Paths are in hexadecimal, since they may have any character.
+pub(super) fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
+    let flags = [
+        ("cpuid", inquiry.cpuid),
+        ("pools", inquiry.pools),
+        ("root-ssh", inquiry.root_ssh),
+    ];
+    let flags = flags
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(word, _)| word.to_string());
+    let domus = inquiry.domus.iter().map(|domu| format!("domu={domu}"));
+    let files = inquiry
+        .files
+        .iter()
+        .map(|path| format!("file={}", hex(path.as_bytes())));
+    let disks = inquiry
+        .disks
+        .iter()
+        .map(|path| format!("disk={}", hex(path.as_bytes())));
+    flags.chain(domus).chain(files).chain(disks).collect()
+}
+
+/// Parses the arguments of `details`.
+pub(super) fn parse_inquiry(words: &[&str]) -> Option<Inquiry> {
+    let mut inquiry = Inquiry::default();
+    for word in words {
+        match word.split_once('=').unwrap_or((word, "")) {
+            ("cpuid", "") => inquiry.cpuid = true,
+            ("pools", "") => inquiry.pools = true,
+            ("root-ssh", "") => inquiry.root_ssh = true,
+            ("domu", name) => {
+                inquiry.domus.insert(name.parse().ok()?);
+            }
+            ("file", digits) => {
+                let path = String::from_utf8(decode_hex(digits)?).ok()?;
+                inquiry.files.insert(path);
+            }
+            ("disk", digits) => {
+                let path = String::from_utf8(decode_hex(digits)?).ok()?;
+                inquiry.disks.insert(path);
+            }
+            _ => return None,
+        }
+    }
+    Some(inquiry)
+}
+
+/// Splits an inquiry into parts, each of which fits into a request. Only the words show how long a
+/// part is, so it writes them, divides them up, and parses each group into an inquiry again.
+pub(crate) fn split_inquiry(whole: &Inquiry) -> Vec<Inquiry> {
+    // The rest is for the version, the host's name and the verb.
+    const ROOM: usize = MAX_REQUEST_BYTES - 512;
+    let words = inquiry_words(whole);
+    let mut parts: Vec<Vec<&str>> = Vec::new();
+    // The length of the last part, with a space for each word.
+    let mut length = 0;
+    // A word that is too long for any request is left out.
+    for word in words.iter().filter(|word| word.len() < ROOM) {
+        length += word.len() + 1;
+        match parts.last_mut() {
+            Some(part) if length <= ROOM => part.push(word),
+            _ => {
+                parts.push(vec![word]);
+                length = word.len() + 1;
+            }
+        }
+    }
+    parts
+        .iter()
+        .filter_map(|part| parse_inquiry(part))
+        .collect()
+}

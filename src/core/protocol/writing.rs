@@ -1,0 +1,110 @@
+//! Writes a request as it is sent. `parsing` is the other direction.
+
+use super::details::inquiry_words;
+use super::encoding::hex;
+use super::receive::receive_options;
+use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
+use crate::core::absence::PeerAbsence;
+use crate::core::action::Action;
+use crate::core::inventory::InventoryScope;
+use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::snapshot::PROTOCOL;
+use std::fmt;
+
+impl fmt::Display for Request {
+    /// Formats the request as it is sent.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let request = match &self.kind {
+            RequestKind::Ping => "ping".to_string(),
+            RequestKind::Snapshot { domu, resources } => {
+                format!("look {domu}{}", with_spaces(resources))
+            }
+            RequestKind::ShortSnapshot { domu } => format!("glance {domu}"),
+            RequestKind::FinishMigration { domu, resources } => {
+                format!("finish {domu}{}", with_spaces(resources))
+            }
+            RequestKind::Snapshots { domus } => {
+                let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
+                    format!(" {domu}={}", join(names, ","))
+                };
+                format!("looks{}", domus.iter().map(word).collect::<String>())
+            }
+            RequestKind::Inventory(InventoryScope { domus, health }) => {
+                let health = if *health { " @health" } else { "" };
+                let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
+                format!("survey{health}{}", with_spaces(&words.collect::<Vec<_>>()))
+            }
+            RequestKind::Details(inquiry) => {
+                format!("details{}", with_spaces(&inquiry_words(inquiry)))
+            }
+            RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
+            RequestKind::NotDead { host } => format!("not-dead {host}"),
+            RequestKind::Absences(absences) => {
+                let words: Vec<String> =
+                    absences.iter().map(PeerAbsence::to_request_word).collect();
+                format!("absences{}", with_spaces(&words))
+            }
+            RequestKind::Outdate { resource } => format!("outdate {resource}"),
+            RequestKind::RunActions { domu, actions } => {
+                let words: Vec<String> =
+                    actions.iter().filter_map(Action::to_request_word).collect();
+                format!("do {domu}{}", with_spaces(&words))
+            }
+            RequestKind::Send { domu, options } => format!("send {domu}{}", with_spaces(options)),
+            RequestKind::Lifecycle { domu, request } => {
+                format!("lifecycle {domu} {}", request.words())
+            }
+            RequestKind::RecoverMigration { domu } => format!("settle {domu}"),
+            RequestKind::Reverse { domu } => format!("reverse {domu}"),
+            RequestKind::Recover { domu } => format!("recover {domu}"),
+            RequestKind::KeepConfig { domu, text } => format!("keep {domu} {}", hex(text)),
+            RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
+            RequestKind::TakeList => "take-list".to_string(),
+            RequestKind::ReturnList => "return-list".to_string(),
+            // A plain `xl migrate` sends no version and no `from=`.
+            RequestKind::Receive {
+                incoming: None,
+                xl_arguments,
+            } => return write!(f, "xl{}", with_spaces(xl_arguments)),
+            RequestKind::Receive {
+                incoming: Some(incoming),
+                xl_arguments,
+            } => {
+                let IncomingDomu {
+                    domu,
+                    host,
+                    has_frames,
+                    checks,
+                } = incoming;
+                format!(
+                    "receive {domu}{} {host} xl{}",
+                    receive_options(*has_frames, checks),
+                    with_spaces(xl_arguments)
+                )
+            }
+        };
+        let request = if self.wants_tags {
+            format!("{TAGGED_LINES_OPTION} {request}")
+        } else {
+            request
+        };
+        write!(f, "xen-migrate/{PROTOCOL} ")?;
+        if let Some(from) = &self.from {
+            write!(f, "from={from} ")?;
+        }
+        f.write_str(&request)
+    }
+}
+
+/// The words, each with a space before it.
+fn with_spaces<T: fmt::Display>(words: &[T]) -> String {
+    words.iter().map(|word| format!(" {word}")).collect()
+}
+
+/// Encodes a domU with its resources as `web=r0,r1`, or as `web` if they are not known.
+pub(crate) fn scope_word(domu: &DomuName, resources: &[ResourceName]) -> String {
+    match resources {
+        [] => domu.to_string(),
+        _ => format!("{domu}={}", join(resources, ",")),
+    }
+}
