@@ -2,7 +2,7 @@
 //!
 //! [`BatchResult`] collects an exit code for each domU while the run goes on. From those it derives
 //! the exit code of the whole run, the summary for `--json`, and whether another attempt may help.
-//! An argument `still_here` has the domains that remain on this host after the migrations.
+//! Several methods take `still_here`: the domains that remain on this host after the migrations.
 
 use crate::batch::remaining::RemainingDomain;
 use crate::batch::setbacks::RetryHistory;
@@ -67,7 +67,7 @@ impl BatchResult {
     }
 
     /// Forgets how a domU has ended, because it is tried again. `crashes` stays, so that nothing
-    /// more migrates to those targets.
+    /// more migrates to those targets. `cancelled` stays too.
     pub(super) fn forget(&mut self, domu: &DomuName) {
         self.exits.retain(|(name, _)| name != domu);
         self.blocked_domus.retain(|blocked| blocked.domu != *domu);
@@ -138,7 +138,7 @@ impl BatchResult {
     /// the cleanup is pending.
     pub(super) fn may_have_moved_any(&self, still_here: &[RemainingDomain]) -> bool {
         let unmoved = self.failed_in_place(still_here);
-        // The other exit codes of a single domU mean that its migration has changed nothing.
+        // With any exit code but these three, the domU's migration has changed nothing.
         self.exits.iter().any(|(domu, exit)| {
             matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided) && !unmoved.contains(&domu)
         })
@@ -166,6 +166,7 @@ impl BatchResult {
         let mut exits: Vec<Exit> = self.exits.iter().map(|(_, exit)| *exit).collect();
         exits.extend(self.not_begun.iter().map(|_| Exit::Failed));
         let has_crashes = !self.crashes.is_empty();
+        // `exits` includes the domUs that have crashed.
         let has_other_domus = exits.len() > self.crashes.len();
         match recover::combined_exit(&exits) {
             // A domU that crashed on its target has left this host all the same. So if there were

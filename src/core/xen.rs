@@ -83,6 +83,7 @@ impl DomainState {
         self.shutdown == Some(ShutdownReason::Suspend)
     }
 
+    /// The state in English. [`Self::to_message`] gives it in a form that can be translated.
     pub fn describe(&self) -> &'static str {
         if self.dying {
             return "dying";
@@ -148,25 +149,29 @@ impl Domain {
     }
 }
 
+// The values of Xen's `enum xenbus_state` that matter here.
+const XENBUS_CONNECTED: u32 = 4;
+const XENBUS_CLOSING: u32 = 5;
+const XENBUS_CLOSED: u32 = 6;
+
 /// A block device of a domain in `xl block-list`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockDevice {
-    /// The virtual device number.
+    /// The virtual device number, such as 51712 for `xvda`.
     pub vdev: String,
-    /// The xenbus state: 4 is connected, 6 is closed (the disk is dead).
+    /// The xenbus state, as a number.
     pub state: u32,
 }
 
 impl BlockDevice {
-    /// Whether the state is XenbusStateConnected: the guest can use the device.
+    /// Whether the guest can use the device.
     pub(crate) fn is_connected(&self) -> bool {
-        self.state == 4
+        self.state == XENBUS_CONNECTED
     }
 
-    /// Whether the state is XenbusStateClosing or XenbusStateClosed: the backend could not open the
-    /// device, or the guest has released it.
+    /// Whether the backend could not open the device, or the guest has released it.
     pub(crate) fn is_closed(&self) -> bool {
-        matches!(self.state, 5 | 6)
+        matches!(self.state, XENBUS_CLOSING | XENBUS_CLOSED)
     }
 
     pub fn describe(&self) -> Message {

@@ -3,6 +3,7 @@
 //! * [`argv`]: the commands with their time limits.
 //! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what
 //!   the programs print, each from text to the types of `core/drbd.rs`.
+//! * [`get_gi`]: reads the UUIDs of the data generations.
 //!
 //! This file has the queries first, and then the commands that change roles, options and
 //! connections.
@@ -75,7 +76,7 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
     }
 }
 
-/// The progress of a resync in percent, of the volume that is least complete.
+/// The progress of a resync in whole percent, of the volume that is least complete.
 pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Option<u8> {
     // `drbdsetup status` exists since 8.4.6. It prints `done:14.07` for each volume in a resync.
     let status = query(&["status", resource.as_str()]);
@@ -85,7 +86,8 @@ pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Op
     done.map(|percent| percent as u8).min()
 }
 
-/// Reads a percentage such as `14.07`, in hundredths of a percent.
+/// Reads a percentage such as `14.07` in hundredths of a percent, for the parsers [`events2`] and
+/// [`mod@proc_drbd`].
 fn parse_percent_in_hundredths(percent: &str) -> Option<u16> {
     let percent: f32 = percent.parse().ok()?;
     (0.0..=100.0)
@@ -152,6 +154,7 @@ pub(crate) fn module_version(system: &dyn System) -> Option<String> {
 /// DRBD 9: the minors of the resources in 8.4 compatibility mode. Whatever drbd.conf says, the
 /// kernel has no auto-promote for them (`drbd_nl.c`, `drbd_adm_new_resource`).
 pub(crate) fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
+    // The `/proc/drbd` of DRBD 9 lists only these minors.
     let text = proc_drbd(system).ok().flatten().unwrap_or_default();
     let minors = proc_drbd::minors(&text).unwrap_or_default();
     minors.into_iter().map(|minor| minor.minor).collect()
@@ -179,6 +182,9 @@ pub struct RunningOptions {
 
 /// The options of a resource in the kernel. `None`: it is not up, or the answer was not understood.
 /// `shown` has the options of all resources, if they were read before.
+///
+/// DRBD 8.x drops the net options with the connection, and reads drbd.conf again when it connects.
+/// Meanwhile `allow-two-primaries` is therefore taken from `configured`.
 pub(crate) fn running_options(
     system: &dyn System,
     version: DrbdVersion,
@@ -344,7 +350,11 @@ impl PeerConnection<'_> {
         system: &dyn System,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        match run_drbdadm(system, &["connect", &self.target()], CHANGE_TIMEOUT) {
+        match run_drbdadm(
+            system,
+            &["connect", &self.connect_operand()],
+            CHANGE_TIMEOUT,
+        ) {
             // 8.4 is connecting already.
             Err(error) if error.kind == DrbdFailureKind::AddressInUse => Ok(()),
             ended => ended,
@@ -353,12 +363,12 @@ impl PeerConnection<'_> {
 
     /// Disconnects from the peer. On 8.4 that fails if it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        // With `floating` sections, `target` can be the whole resource. A disconnect must not end
-        // the other connections, so it names this one whenever that has a name.
+        // A disconnect must not end the other connections. So it names this one whenever that has a
+        // name, even with `floating` sections, where a connect names only the resource.
         let target = if self.peer.is_named() {
             self.file.resource_and_host_operand(&self.peer.name)
         } else {
-            self.target()
+            self.file.resource.to_string()
         };
         run_drbdadm(system, &["disconnect", &target], CHANGE_TIMEOUT)
     }
@@ -385,11 +395,15 @@ impl PeerConnection<'_> {
             DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
             DrbdVersion::V84 | DrbdVersion::V9 => &["connect", "--discard-my-data"],
         };
-        run_drbdadm(system, &[words, &[&self.target()]].concat(), CHANGE_TIMEOUT)
+        run_drbdadm(
+            system,
+            &[words, &[&self.connect_operand()]].concat(),
+            CHANGE_TIMEOUT,
+        )
     }
 
     /// The operand with which `drbdadm connect` is told this connection.
-    fn target(&self) -> String {
+    fn connect_operand(&self) -> String {
         self.file.connect_operand(self.peer)
     }
 }
@@ -402,6 +416,7 @@ fn run_drbdadm(
     run(system, &argv::change(words, limit))
 }
 
+/// Runs a command that changes something, and turns its failure into a [`DrbdCommandError`].
 fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
     let output = system.run(call);
     let output = output.map_err(|error| DrbdCommandError::not_run(&error))?;

@@ -5,6 +5,9 @@
 //! governor carries that out: it slows the guest with a cap, and tells the transport to go on or
 //! to stop.
 //!
+//! For a domU on a shared resource, the governor also asks a [`HandoverGuard`] when the memory is
+//! complete. If that finds that the target may lack the guest's last writes, the stream is stopped.
+//!
 //! This runs in the transport of `xl migrate`, which goes on if `xen-migrate` is killed. So even
 //! then the limit holds, and the cap is lifted.
 
@@ -23,6 +26,7 @@ pub struct PauseGovernor<'a> {
     system: &'a dyn System,
     /// Writes a line to the log of `xl migrate`.
     log: &'a dyn Fn(&str),
+    /// Makes all decisions about the pause, and does no I/O.
     controller: PauseController,
     domid: Option<u32>,
     /// Sets and lifts the guest's cap. `None`: there is no limit on the pause.
@@ -80,6 +84,8 @@ impl<'a> PauseGovernor<'a> {
         if self.is_refused {
             return StreamControl::Stop;
         }
+        // The controller gets the answer of `xl list` before it decides on this event. Whether it
+        // wants a new one is known only afterwards.
         if event == MemoryCopyEvent::Tick {
             self.poll_suspend_check();
         }
@@ -88,7 +94,7 @@ impl<'a> PauseGovernor<'a> {
             self.start_suspend_check_if_due();
         }
         for note in self.controller.take_notes() {
-            self.note(&note);
+            self.log_note(&note);
         }
         // If the stream is to end, no time is spent on the cap, because the guest may be standing
         // still. `finish` lifts it.
@@ -166,11 +172,11 @@ impl<'a> PauseGovernor<'a> {
                 // The controller may just have raised its percent to `least_percent`. That is no
                 // reason to set the cap again.
                 self.wanted_percent = self.controller.percent();
-                self.note(&TransportNote::Slowed(slowdown.cap));
+                self.log_note(&TransportNote::Slowed(slowdown.cap));
             }
             Err(why) => {
                 self.controller.do_without_caps();
-                self.note(&TransportNote::NoCap(why.english()));
+                self.log_note(&TransportNote::NoCap(why.english()));
             }
         }
     }
@@ -183,11 +189,11 @@ impl<'a> PauseGovernor<'a> {
         };
         if throttle.lift().or_else(|_| throttle.lift()).is_ok() {
             self.controller.note_cap_change(self.system.clock(), None);
-            self.note(&TransportNote::FullSpeed);
+            self.log_note(&TransportNote::FullSpeed);
         }
     }
 
-    fn note(&self, note: &TransportNote) {
+    fn log_note(&self, note: &TransportNote) {
         (self.log)(&note.line());
     }
 }

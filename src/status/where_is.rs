@@ -37,49 +37,63 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
 /// The exit code tells a script whether the domU was found on one host. `domu` is `None` if no host
 /// that has answered knows the name.
 fn exit_code(domu: Option<&Domu<'_>>, fleet: &Fleet) -> Exit {
-    match domu.map(|domu| &domu.location) {
-        _ if domu.is_some_and(Domu::is_rebooting) => Exit::Done,
-        Some(Location::On(..) | Location::OnlyLeftoverDomain(_)) => Exit::Done,
-        Some(Location::RunningTwice(_)) => Exit::Undecided,
-        Some(Location::PrimaryOn(_) | Location::ByStateFile(_) | Location::Unknown(_)) => {
+    let Some(domu) = domu else {
+        return if fleet.have_all_answered() {
+            Exit::Usage
+        } else {
+            Exit::Unreachable
+        };
+    };
+    if domu.is_rebooting() {
+        return Exit::Done;
+    }
+    match domu.location {
+        Location::On(..) | Location::OnlyLeftoverDomain(_) => Exit::Done,
+        Location::RunningTwice(_) => Exit::Undecided,
+        Location::PrimaryOn(_) | Location::ByStateFile(_) | Location::Unknown(_) => {
             Exit::Unreachable
         }
-        Some(Location::Stopped | Location::NotFound) => Exit::Failed,
-        None if fleet.have_all_answered() => Exit::Usage,
-        None => Exit::Unreachable,
+        Location::Stopped | Location::NotFound => Exit::Failed,
     }
 }
 
-/// The message for a domU that no host that answers knows. While others are silent, its name may
-/// still be right.
+/// The message for a domU that none of the hosts that have answered knows. If another host has not
+/// answered, the name may still be right.
 fn not_found_message(
     context: Context<'_>,
     domu: &DomuName,
     fleet: &Fleet,
 ) -> CommandResult<Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
+    // The usual message fits if no answer is missing. It also fits if this host can tell by itself
+    // which host has the domU, because it then names that host.
     if fleet.have_all_answered() || other_host_of_domu(context.system, &host_state, domu).is_some()
     {
         return Ok(domu_not_found(context, &host_state, domu).text());
     }
-    let silent_hosts = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
+    let unanswered_hosts = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
     Ok(msg!(
         "domU '{}' not found. It may be on {}.",
         domu,
-        silent_hosts
+        unanswered_hosts
     ))
 }
 
 /// The answer: `web: running on dom0-beta (home: dom0-alpha)`.
 fn location_sentence(domu: &Domu<'_>) -> Message {
-    let (name, state) = (&domu.name, domu.state().cell().text);
+    let name = &domu.name;
+    // The state and the hosts are those that `status` shows in its table.
+    let state = domu.state().cell().text;
     let hosts = join(domu.host_column(), ",");
-    let mut text = match domu.location {
-        _ if hosts.is_empty() => msg!("{}: {}", name, state),
-        Location::On(..) | Location::RunningTwice(_) => msg!("{}: {} on {}", name, state, hosts),
-        _ if domu.is_rebooting() => msg!("{}: {} on {}", name, state, hosts),
-        _ if domu.is_shown_by_drbd() => msg!("{}: running on {}, as DRBD shows", name, hosts),
-        _ => msg!("{}: probably on {}, which is unreachable", name, hosts),
+    let has_domain = matches!(domu.location, Location::On(..) | Location::RunningTwice(_));
+    let mut text = if hosts.is_empty() {
+        msg!("{}: {}", name, state)
+    } else if has_domain || domu.is_rebooting() {
+        msg!("{}: {} on {}", name, state, hosts)
+    } else if domu.is_shown_by_drbd() {
+        msg!("{}: running on {}, as DRBD shows", name, hosts)
+    } else {
+        msg!("{}: probably on {}, which is unreachable", name, hosts)
     };
     if let Some(home) = domu.home()
         && domu.location.host() != Some(home)

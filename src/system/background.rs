@@ -13,7 +13,7 @@ use std::time::Instant;
 
 /// A program that runs in the background.
 pub(crate) struct BackgroundProgram<'a> {
-    real: &'a RealSystem,
+    system: &'a RealSystem,
     call: Call,
     began: Instant,
     /// The program, or why it did not start. `None` once its answer has been given.
@@ -21,18 +21,18 @@ pub(crate) struct BackgroundProgram<'a> {
 }
 
 impl<'a> BackgroundProgram<'a> {
-    pub(crate) fn start(real: &'a RealSystem, call: &Call) -> Self {
-        let command = process::command(real, call);
+    pub(crate) fn start(system: &'a RealSystem, call: &Call) -> Self {
+        let command = process::command(system, call);
         BackgroundProgram {
-            real,
+            system,
             call: call.clone(),
             began: now(),
-            program: Some(command.and_then(|command| ChildProgram::start(real, call, command))),
+            program: Some(command.and_then(|command| ChildProgram::start(system, call, command))),
         }
     }
 
     /// The error if the program has printed too much, or has run longer than the call allows.
-    fn error_of_broken_limit(&self, program: &ChildProgram) -> Option<CallError> {
+    fn exceeded_limit_error(&self, program: &ChildProgram) -> Option<CallError> {
         if program.has_printed_too_much() {
             return Some(process::too_much_output_error(&self.call));
         }
@@ -48,7 +48,8 @@ impl<'a> BackgroundProgram<'a> {
 
 impl Background for BackgroundProgram<'_> {
     fn try_result(&mut self) -> Option<Result<Output, CallError>> {
-        // The program is put back at the end, if it is still running.
+        // The program is put back at the end only if it is still running. So the result is given
+        // once, and later calls return `None`.
         let mut program = match self.program.take()? {
             Ok(program) => program,
             Err(why) => return Some(Err(why)),
@@ -57,7 +58,7 @@ impl Background for BackgroundProgram<'_> {
         match program.status() {
             Err(why) => return Some(Err(why)),
             Ok(Some(status)) => {
-                program.read_rest(self.real);
+                program.read_rest(self.system);
                 if program.has_printed_too_much() {
                     return Some(Err(process::too_much_output_error(&self.call)));
                 }
@@ -65,7 +66,7 @@ impl Background for BackgroundProgram<'_> {
             }
             Ok(None) => {}
         }
-        if let Some(why) = self.error_of_broken_limit(&program) {
+        if let Some(why) = self.exceeded_limit_error(&program) {
             program.send_signal(Signal::KILL);
             return Some(Err(why));
         }

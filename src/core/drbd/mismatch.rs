@@ -8,7 +8,11 @@
 //!
 //! A resync of the marked blocks ends both, and needs no disconnect. This module finds such pairs
 //! of disks, and decides whether the direction of that resync is known. In this file, *marks* are
-//! the bits in DRBD's bitmap, and *source* and *target* are the ends of that resync.
+//! the bits in DRBD's bitmap, and *source* and *target* are the ends of that resync. Each host has
+//! its own marks for each of its peers, so the two ends need not have the same.
+//!
+//! [`find_mismatches`] compares each pair of [`HostReplica`]s. A [`ReplicaMismatch`] then tells how
+//! serious the disagreement is, and what to advise.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::generation::DataGeneration;
@@ -34,12 +38,13 @@ pub(crate) enum OutOfSyncCause {
     /// No blocks are marked.
     None,
     /// The marks remain from a resync. A disk that returns begins a resync from each peer. When the
-    /// first one ends, DRBD cancels the others and keeps their marks. A third disk agrees with
-    /// both.
+    /// first one ends, DRBD cancels the others and keeps their marks. This cause is assumed if a
+    /// third disk agrees with both disks, and no online verify can have made the marks.
     CancelledResync,
     /// Only one disk has marks, so it may have got writes that did not reach the other.
     MissedWrites,
-    /// An online verify may have found them, and only a person can tell which disk is sound.
+    /// Both disks have marks. An online verify may have found that the blocks differ, and only a
+    /// person can tell which disk is sound.
     Unexplained,
 }
 
@@ -66,8 +71,8 @@ pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMi
 }
 
 impl<'a> ReplicaMismatch<'a> {
-    /// Compares two replicas. `None` if they agree, or cannot be compared, as when DRBD itself
-    /// shows that they differ.
+    /// Compares two replicas. `None` if they agree, and also if a difference between them would be
+    /// no surprise, as during a resync.
     pub(crate) fn between(
         one: HostReplica<'a>,
         other: HostReplica<'a>,
@@ -97,14 +102,15 @@ impl<'a> ReplicaMismatch<'a> {
         &self.source.replica.resource
     }
 
+    /// Whether both generations are known, and are not the same.
     pub(crate) fn generations_differ(&self) -> bool {
         let both = self.source.generation().zip(self.target.generation());
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
-    /// Whether both disks have the same data, so that a guest may move between them. The cause is
-    /// only the probable one, so the marks must also be equally many on both sides: a missed write
-    /// is marked on one side only.
+    /// Whether both disks have the same data despite the marks, so that a guest may move between
+    /// them. A cancelled resync is only the probable cause, and a write may have been missed too.
+    /// That would be marked on one side only, so both sides must have equally many marks.
     pub(crate) fn is_harmless(&self) -> bool {
         self.cause == OutOfSyncCause::CancelledResync
             && !self.generations_differ()
@@ -132,6 +138,7 @@ impl<'a> ReplicaMismatch<'a> {
         if source.generation().is_none() || target.generation().is_none() {
             return false;
         }
+        // The source has the same generation as the target, or a later one.
         if !self.generations_differ() || source.is_newer_than(target) {
             return true;
         }
@@ -139,18 +146,21 @@ impl<'a> ReplicaMismatch<'a> {
         if source.is_primary() && !target.is_newer_than(source) {
             return true;
         }
-        self.is_either_generation_right()
+        self.is_either_direction_safe()
     }
 
-    /// Whether a resync is harmless in both directions: nothing would be copied, nobody writes, and
-    /// no absent host depends on one of the generations.
-    fn is_either_generation_right(&self) -> bool {
-        let is_idle = |end: &HostReplica<'_>| {
-            end.replica.is_connected()
-                && end.replica.peers_are_up_to_date()
-                && !end.replica.peer_is_primary()
-        };
-        self.cause == OutOfSyncCause::None && [self.source, self.target].iter().all(is_idle)
+    /// Whether it does not matter which of the two generations is kept.
+    fn is_either_direction_safe(&self) -> bool {
+        let ends = [self.source.replica, self.target.replica];
+        // Without marks, the resync copies no block and only passes the generation on.
+        let copies_nothing = self.cause == OutOfSyncCause::None;
+        // An absent host could depend on the generation that is given up.
+        let are_all_hosts_current = ends
+            .iter()
+            .all(|end| end.is_connected() && end.peers_are_up_to_date());
+        // Each end is a peer of the other, so this covers the two ends as well.
+        let is_any_host_primary = ends.iter().any(|end| end.peer_is_primary());
+        copies_nothing && are_all_hosts_current && !is_any_host_primary
     }
 
     /// Says what is wrong.
@@ -204,7 +214,8 @@ impl<'a> ReplicaMismatch<'a> {
         }
     }
 
-    /// What is wrong, with both directions of the repair if either may be the right one.
+    /// The message with the advice. If the operator has to choose the direction of the resync, and
+    /// neither disk is Primary, the opposite direction is offered too.
     pub(crate) fn note(&self, domu: &DomuName) -> Note {
         let mut note = Note::new(self.message(), [self.advice(domu)]);
         if !self.is_repairable() && !self.source.is_primary() && !self.target.is_primary() {
@@ -277,13 +288,15 @@ impl<'a> HostReplica<'a> {
         self.peer(other).map_or(0, Peer::out_of_sync_kib)
     }
 
+    /// Whether this host's drbd.conf has no `verify-alg` for the connection to the other.
     fn cannot_verify(self, other: HostReplica<'_>) -> bool {
         let section = self.file.peer_on(other.host);
         section.is_some_and(|section| section.has_no_verify_alg)
     }
 
-    /// Whether a difference between the two disks would be one that DRBD does not show. During
-    /// a resync, or while a Primary writes to only one of them, they are expected to differ.
+    /// Whether, as this host sees it, the two disks ought to be equal. The resource must have three
+    /// or more disks, and DRBD must show the two as in sync. They are expected to differ during a
+    /// resync, or while a Primary writes to only one of them.
     fn is_comparable_with(self, other: HostReplica<'_>) -> bool {
         self.replica.may_have_hidden_mismatch(self.file)
             && !self.replica.is_resync_target()
@@ -291,7 +304,8 @@ impl<'a> HostReplica<'a> {
             && self.reaches_primaries_of(other)
     }
 
-    /// Whether every Primary that writes to the other disk writes to this one, too.
+    /// Whether every Primary that writes to the other disk writes to this one, too: it is this host
+    /// itself, or this host sees it as Primary as well.
     fn reaches_primaries_of(self, other: HostReplica<'_>) -> bool {
         let own_links = self.links();
         let mut primaries = other.links().into_iter().filter(DrbdLink::is_primary);
@@ -303,6 +317,7 @@ impl<'a> HostReplica<'a> {
         })
     }
 
+    /// Whether there is a host whose disk both of the two take for equal to their own.
     fn third_disk_agrees_with_both(self, other: HostReplica<'_>) -> bool {
         let equal_to_other = other.hosts_with_equal_disk();
         self.hosts_with_equal_disk()
@@ -342,21 +357,23 @@ impl<'a> HostReplica<'a> {
     }
 
     /// The advice to resync the other disk from this one, on the condition that this one is sound.
-    /// If this one has marks and a third disk agrees with both, the marks may remain from a
-    /// cancelled resync. The advice then also holds if no online verify has made them.
     fn advice_to_overwrite(self, other: HostReplica<'_>) -> Advice {
         let connection = self
             .peer(other)
             .map_or(other.host.as_str(), Peer::display_name);
         let command = verify::resync_command(self.file, connection);
-        if self.out_of_sync_kib_with(other) == 0 || !self.third_disk_agrees_with_both(other) {
-            return verify::advice_if_disk_is_sound(self.host, command);
+        let may_be_cancelled_resync =
+            self.out_of_sync_kib_with(other) > 0 && self.third_disk_agrees_with_both(other);
+        if may_be_cancelled_resync {
+            // Such marks are harmless, so it is enough that the operator rules out an online
+            // verify. "Them" are the marked blocks.
+            let condition = msg!(
+                "no verify has found them, or the disk of {} is sound",
+                self.host
+            );
+            return Advice::If(condition, command).on(self.host);
         }
-        let condition = msg!(
-            "no verify has found them, or the disk of {} is sound",
-            self.host
-        );
-        Advice::If(condition, command).on(self.host)
+        verify::advice_if_disk_is_sound(self.host, command)
     }
 }
 

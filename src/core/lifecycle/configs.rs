@@ -21,49 +21,57 @@ use crate::msg;
 const MEMORY_TOLERANCE_MIB: u64 = 32;
 
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
-/// can be read. An older version tells only whether the bytes are the same.
+/// can be read.
 pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
     let (first, second) = (readable_config(one)?, readable_config(other)?);
     if first.digest == second.digest {
         return None;
     }
-    match (&first.settings, &second.settings) {
-        (Some(first), Some(second)) if one.toolstack == other.toolstack => {
-            if first == second {
-                return None;
-            }
-            Some(describe_differences(
-                (&one.host, first),
-                (&other.host, second),
-            ))
+    // The settings are what a config means to the toolstack, so they are compared only between
+    // hosts with the same one. An older release does not send them.
+    if one.toolstack == other.toolstack
+        && let (Some(first), Some(second)) = (&first.settings, &second.settings)
+    {
+        if first == second {
+            return None;
         }
-        _ => Some(msg!(
-            "compare {} on {} with {} on {}",
-            first.path,
-            one.host,
-            second.path,
-            other.host
-        )),
+        return Some(describe_differences(
+            (&one.host, first),
+            (&other.host, second),
+        ));
     }
+    // It is only known that the bytes differ.
+    Some(msg!(
+        "compare {} on {} with {} on {}",
+        first.path,
+        one.host,
+        second.path,
+        other.host
+    ))
 }
 
-fn readable_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
-    host.config
+fn readable_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
+    snapshot
+        .config
         .found()
         .filter(|config| config.read_error.is_none())
 }
 
-/// The disks in a host's config. An older version shows them only while it has no domain.
-pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
-    match host.config_requirements() {
+/// The disks in a host's config. `None`: the snapshot does not tell.
+pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
+    match snapshot.config_requirements() {
         Some(requirements) => Some(&requirements.disks),
-        None if host.domains.is_empty() => host.disks.known().map(Vec::as_slice),
+        // An older release sends only `disks`. Those are the config's if the domU has no domain on
+        // that host, and otherwise the domain's.
+        None if snapshot.domains.is_empty() => snapshot.disks.known().map(Vec::as_slice),
         None => None,
     }
 }
 
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
 /// that config it would run without them, or on the older disks that they have replaced.
+///
+/// An own resource is given by its name, and a disk on a shared resource by its path.
 pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
     // A target has no domain yet, so its `disks` are those of its config.
     let is_on_target = |name: &ResourceName| {
@@ -96,38 +104,44 @@ fn missing_shared_disks<'a>(
         .collect()
 }
 
-/// What to say of the config on `host`, which does not have these disks.
+/// What to say of the config in `snapshot`, which does not have these disks.
 pub(crate) fn describe_missing_disks(
-    host: &DomuSnapshot,
+    snapshot: &DomuSnapshot,
     config: &ConfigSnapshot,
     missing: &[String],
 ) -> (Message, Advice) {
-    let what = msg!("the config on {} lacks {}", host.host, join(missing, ", "));
+    let what = msg!(
+        "the config on {} lacks {}",
+        snapshot.host,
+        join(missing, ", ")
+    );
     let add = msg!(
         "Give {} on {} the disks that {} is using.",
         config.path,
-        host.host,
-        host.domu
+        snapshot.host,
+        snapshot.domu
     );
     (what, Advice::Do(add))
 }
 
-/// What the running domU has and its config lacks, so that it is lost at the next start. `host` has
-/// that config, and `resources` are the DRBD resources in it.
+/// What the running domU has and its config lacks, so that it is lost at the next start.
+///
+/// `running` is the host where the domU runs. `with_config` is the host whose config is checked,
+/// which may be the same one. `resources` are the DRBD resources in that config.
 pub(crate) fn lost_at_next_start(
     running: &DomuSnapshot,
-    host: &DomuSnapshot,
+    with_config: &DomuSnapshot,
     resources: &[ResourceName],
 ) -> Option<Message> {
     let running_domain = running.running_domain()?;
-    let settings = host.config.found()?.settings.as_ref()?;
+    let settings = with_config.config.found()?.settings.as_ref()?;
     let mut lost = Vec::new();
     for disk in &running.disks {
         if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
             lost.push(msg!("disk {} ({})", disk.vdev, name));
         }
     }
-    for disk in missing_shared_disks(running, host) {
+    for disk in missing_shared_disks(running, with_config) {
         lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
     }
     let mut bridges: Vec<&String> = running.bridges_used.iter().collect();
@@ -145,7 +159,8 @@ pub(crate) fn lost_at_next_start(
 }
 
 /// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
-/// lacks. That copy may be all that shows where the newest data is, so it is not replaced.
+/// config lacks. The domU may have written to that disk since, and the copy may be all that shows
+/// where the newest data is. So such a copy must not be replaced.
 pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let (Some(disks_at_home), Some(disks_there)) = (config_disks(home), config_disks(there)) else {
         return false;
@@ -175,6 +190,7 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
     if here.should_send_config_to(there) {
         return Some(ConfigUpdate::Copy);
     }
+    // The copy there may be all that shows where the newest data is, so it stays as it is.
     if has_other_disks_in_copy(here, there) {
         return None;
     }
@@ -184,21 +200,28 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
     }
     let config_there = there.config.found()?;
     if here.config.is_known_absent() {
-        // A file of the operator is never hidden. A copy may still be needed while the domU is on
-        // that peer, is away, or migrates.
-        let is_unused =
-            config_there.is_copy() && there.domains.is_empty() && here.state_entry.is_none();
-        return is_unused.then_some(ConfigUpdate::Hide);
+        return may_hide(here, there, config_there).then_some(ConfigUpdate::Hide);
     }
-    // What remains is an offer. Only an original is offered, because a copy may be old.
-    let config_here = readable_config(here).filter(|config_here| !config_here.is_copy())?;
+    should_offer(here, there, config_there).then_some(ConfigUpdate::Offer)
+}
+
+/// Whether a home that has no config any more may hide the one on `there`. A file of the operator
+/// is never hidden. A copy may still be needed while the domU is on that peer, is away, or
+/// migrates.
+fn may_hide(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &ConfigSnapshot) -> bool {
+    config_there.is_copy() && there.domains.is_empty() && home.state_entry.is_none()
+}
+
+/// Whether the home offers its config to `there`, whose own differs or cannot be read.
+fn should_offer(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &ConfigSnapshot) -> bool {
+    // Only a file of the operator is offered, because a copy may be old.
+    let Some(original) = readable_config(home).filter(|config| !config.is_copy()) else {
+        return false;
+    };
     // A config is offered only between `xl` hosts, because `xm` would run the file as a program.
-    let both_use_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
-    let is_wrong = config_there.read_error.is_some() || difference(here, there).is_some();
-    if both_use_xl && is_wrong && !has_received(there, config_here) {
-        return Some(ConfigUpdate::Offer);
-    }
-    None
+    let both_use_xl = [home.toolstack, there.toolstack] == [Toolstack::Xl; 2];
+    let is_wrong_there = config_there.read_error.is_some() || difference(home, there).is_some();
+    both_use_xl && is_wrong_there && !has_received(there, original)
 }
 
 /// Whether this very config was the last one that was sent to `there`.
@@ -238,38 +261,47 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
 
 /// What `there` has missed of the changes here, all of which `check --sync` makes up for.
 pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
-    let host = &there.host;
     let mut missed = Vec::new();
-    match needed_update(here, there) {
-        Some(ConfigUpdate::Copy) if there.config.is_known_absent() => {
-            missed.push(msg!("without its config {} cannot start it", host));
-        }
-        Some(ConfigUpdate::Copy) => {
-            let unreadable = || {
-                readable_config(there)
-                    .is_none()
-                    .then(|| msg!("not readable"))
-            };
-            if let Some(how) = difference(here, there).or_else(unreadable) {
-                missed.push(msg!("the copy of its config is outdated ({})", how));
-            }
-        }
-        Some(ConfigUpdate::Hide) => {
-            missed.push(msg!(
-                "it has no config here, but {} could start it from a copy",
-                host
-            ));
-        }
-        Some(ConfigUpdate::Offer) | None => {}
-    }
-    if there.config.found().is_some()
-        && there.capabilities().supports(Ability::Lifecycle)
-        && here.is_kept_off() != there.is_kept_off()
-    {
-        let keeper = if here.is_kept_off() { here } else { there };
-        missed.push(msg!("only {} keeps it off", keeper.host));
-    }
+    missed.extend(missed_config_change(here, there));
+    missed.extend(missed_stop_or_start(here, there));
     missed
+}
+
+/// What is wrong with the config on `there`, if `check --sync` mends it.
+fn missed_config_change(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Message> {
+    let host = &there.host;
+    match needed_update(here, there)? {
+        ConfigUpdate::Copy if there.config.is_known_absent() => {
+            Some(msg!("without its config {} cannot start it", host))
+        }
+        ConfigUpdate::Copy => {
+            let how = match readable_config(there) {
+                // A copy that differs only in its bytes, and not in meaning, is not reported.
+                Some(_) => difference(here, there)?,
+                None => msg!("not readable"),
+            };
+            Some(msg!("the copy of its config is outdated ({})", how))
+        }
+        ConfigUpdate::Hide => Some(msg!(
+            "it has no config here, but {} could start it from a copy",
+            host
+        )),
+        // An offer mends nothing by itself. The file there stays until `check --replace-config`.
+        ConfigUpdate::Offer => None,
+    }
+}
+
+/// Says so if the stop mark of only one of the two hosts keeps the domU off. That matters only if
+/// `there` has a config to start it from, and a release that knows stop marks.
+fn missed_stop_or_start(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Message> {
+    if there.config.found().is_none()
+        || !there.capabilities().supports(Ability::Lifecycle)
+        || here.is_kept_off() == there.is_kept_off()
+    {
+        return None;
+    }
+    let off_on = if here.is_kept_off() { here } else { there };
+    Some(msg!("only {} keeps it off", off_on.host))
 }
 
 #[cfg(test)]

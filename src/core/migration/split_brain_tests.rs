@@ -3,7 +3,9 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, Disk, Role};
 use crate::core::message::ToMessage;
+use crate::core::migration::Migration;
 use crate::core::migration::testing::*;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::xen::Toolstack;
 
 fn two() -> (DomuSnapshot, DomuSnapshot) {

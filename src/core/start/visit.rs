@@ -18,12 +18,13 @@ use crate::msg;
 /// this start needs no confirmation.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let starts_only_as_visitor = facts.placement.at_boot == AtBoot::IfStillVisiting;
-    // A stop mark blocks exactly the starts that nobody has asked for: at boot, and by the daemon.
+    // The automatic starts are those at boot and by the daemon, the same that a stop mark blocks.
     let is_automatic_start = facts.cause.is_blocked_by_stop_mark();
     // The gate decides once before the other hosts are asked, and again with their answers.
     if !starts_only_as_visitor || !is_automatic_start || !facts.answers.were_asked {
         return None;
     }
+    // Without a state entry there is no visit to confirm.
     let entry = facts.state_entry?;
     // If the entry names no home, that is the host from which the domU came.
     let home = entry.home.as_ref().unwrap_or(&entry.host);
@@ -38,8 +39,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     } else {
         return objection_to_other_disks(facts, at_home);
     };
-    // By its home's word the domU is not to run here. That is treated like a `stop`: the daemon
-    // does not check it again, and no admin is needed.
+    // The home's answer shows that the domU is not to run here. That is treated like a `stop`: the
+    // daemon does not check it again, and no admin is needed.
     Some(Decision::Ignored(NoStartReason {
         evidence: why.into(),
         is_healthy: true,

@@ -11,10 +11,11 @@ use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::DiskSnapshot;
 use serde::{Deserialize, Serialize};
 
-/// The part of a shared resource that a disk uses. Its names are the same on every host. A logical
-/// volume keeps its name when it gets a snapshot.
+/// The part of a DRBD device that a disk uses, or the whole device.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskExtent {
+    /// Extents are compared by this name. It is the same on every host, and does not change when an
+    /// LVM snapshot is taken of a logical volume.
     pub name: String,
     /// The names of all extents that it is a part of, down to the DRBD devices.
     pub within: Vec<String>,
@@ -70,6 +71,7 @@ pub enum DiskUse {
     BetweenDomains,
     /// A process has its lock, and may be starting it.
     Locked,
+    /// The guest runs. A missing or unknown value counts as this, too.
     #[default]
     #[serde(other)]
     Running,

@@ -1,8 +1,13 @@
-//! Reads the files of this host that say where a domU belongs: the table, the state file, the
-//! domU's notes, and the lists of domUs. [`Placement::resolve`] draws the conclusion from them.
+//! Reads the files of this host that say where a domU belongs. [`Placement::resolve`] draws the
+//! conclusion from them. They are:
 //!
-//! The domU's *notes* are its file `domus/DOMU.json`, with its mark and its takeover. A takeover
-//! counts only as long as the domU has not moved on, so this module also asks DRBD about that.
+//! * The table and the state file.
+//! * The domU's *notes*, `domus/DOMU.json`, with its stop mark and its takeover.
+//! * The *own list* of domUs, which this host sends to its standbys, and the *received lists*,
+//!   which other hosts have sent to this one.
+//!
+//! A saved takeover can be out of date, because another host may have started the domU since. So
+//! this module also asks DRBD whether the domU has moved elsewhere.
 
 use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::Takeover;
@@ -12,7 +17,7 @@ use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::resources_of;
 use crate::core::standby::describe::InOtherLists;
-use crate::core::standby::list::{DomuList, ReceivedLists};
+use crate::core::standby::list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::status_file::StateEntry;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_notes};
@@ -20,36 +25,38 @@ use crate::system::System;
 use std::collections::BTreeMap;
 
 impl HostState {
-    /// The placement by the files of this host. `config_path`: the config that would boot here.
+    /// Where the domU belongs and whether it should run, by the files of this host alone.
+    /// `config_path` is the config from which this host would start it.
     pub(crate) fn placement(
         &self,
         system: &dyn System,
         domu: &DomuName,
         config_path: Option<&str>,
     ) -> Placement {
+        // Notes that cannot be read may hold a stop mark, so `resolve` is told of the error.
         let notes = domu_notes::read(system, domu);
         let notes_read_error = notes.as_ref().err().map(|why| why.english());
         let notes = notes.unwrap_or_default();
+
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
-        let is_still_kept = |_: &&Takeover| self.taken_over(system).contains_key(domu);
-        let not_removed = in_received_lists
-            .iter()
-            .filter(|in_list| !in_list.is_removed);
-        // A home sends the domU's table entry with its list. The options of that entry hold only
-        // for the hosts that it names.
-        let mut sent_entries = not_removed
-            .filter_map(|in_list| in_list.entry.as_ref())
-            .filter(|entry| has_host(&entry.hosts, &self.host));
+
+        let takeover = match &notes.takeover {
+            Some(takeover) if self.taken_over(system).contains_key(domu) => Some(takeover),
+            _ => None,
+        };
+        // With `--ignore disks`, a failover may use the disks that this host has outside DRBD.
+        let ignores_disks =
+            self.entry_ignores_disks(domu) || self.received_entry_ignores_disks(&in_received_lists);
+
         Placement::resolve(&[HostRecords {
             host: &self.host,
             table_hosts: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
             state_entry: self.status_file.state_entry(domu),
             config_path,
-            takeover: notes.takeover.as_ref().filter(is_still_kept),
+            takeover,
             has_accepted_local_disks: notes.has_accepted_local_disks,
-            ignores_disks: self.entry_ignores_disks(domu)
-                || sent_entries.any(|entry| self.ignores_disks(&entry.options)),
+            ignores_disks,
             stop_mark: notes.mark.as_ref(),
             notes_read_error: notes_read_error.as_deref(),
             in_own_list: self.own_list(system).current_record(domu),
@@ -60,27 +67,34 @@ impl HostState {
     /// Whether the domU's entry in the table here has `--ignore disks`.
     pub(super) fn entry_ignores_disks(&self, domu: &DomuName) -> bool {
         let entry = self.table.entry(domu);
-        entry.is_some_and(|entry| self.ignores_disks(&entry.options))
+        entry.is_some_and(|entry| self.has_ignore_disks_option(&entry.options))
     }
 
-    fn ignores_disks(&self, options: &[String]) -> bool {
+    /// Whether another host has `--ignore disks` in its table entry for the domU. A home sends that
+    /// entry with its list. Its options hold only for the hosts that it names.
+    fn received_entry_ignores_disks(&self, in_received_lists: &[&ListedDomu]) -> bool {
+        in_received_lists
+            .iter()
+            .filter(|listed| !listed.is_removed)
+            .filter_map(|listed| listed.entry.as_ref())
+            .filter(|entry| has_host(&entry.hosts, &self.host))
+            .any(|entry| self.has_ignore_disks_option(&entry.options))
+    }
+
+    /// Whether the options of a table entry are valid, and include `--ignore disks`.
+    fn has_ignore_disks_option(&self, options: &[String]) -> bool {
         let checked = migrate_options::check(self.toolstack, options);
         checked.is_ok_and(|checked| checked.ignored_checks.contains(&Check::Disks))
     }
 
-    /// This host's own list, as it was last derived.
+    /// The list of this host's domUs, as the last sync has saved it.
     pub(crate) fn own_list(&self, system: &dyn System) -> &DomuList {
         self.own_list
             .get_or_init(|| domu_lists::read_own(system).list)
     }
 
-    /// Whether the list of another host says that the domU is in that host's table.
-    pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
-        InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
-    }
-
-    /// The lists of other hosts, without those of hosts that drbd.conf does not have, as after a
-    /// rename or a retirement.
+    /// The lists that other hosts have sent. That of a host which is no longer in drbd.conf, as
+    /// after a rename or a retirement, is left out.
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
@@ -94,9 +108,15 @@ impl HostState {
         })
     }
 
-    /// The domUs that this host keeps in place of their homes. One whose disks are in use on
-    /// another host is left out, but its takeover is not deleted here: it counts again if that was
-    /// only a start that failed.
+    /// Whether the list of another host says that the domU is in that host's table.
+    pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
+        InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
+    }
+
+    /// The takeover of each domU that this host still keeps in place of its home.
+    ///
+    /// A domU that has moved elsewhere is left out, but its takeover is not deleted here. The other
+    /// host may be Primary only for a start that then fails, and the takeover then counts again.
     pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
             let mut found = domu_notes::takeovers(system);
@@ -105,33 +125,17 @@ impl HostState {
         })
     }
 
-    /// Whether DRBD shows that only another host uses the domU's disks, and no migration is going
-    /// on.
+    /// Whether the domU has left this host, as far as DRBD shows: a peer is Primary in its place.
+    ///
+    /// A domU that is still being moved has not left yet. So its takeover stays in force: a move
+    /// that fails still needs it, and one that succeeds passes it on.
     pub(crate) fn has_moved_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         !self.has_domain(domu)
             && !self.is_moving(system, domu)
             && self.is_written_elsewhere(system, domu)
     }
 
-    /// Where a domU that was taken over may migrate to: its home, and then the other hosts with its
-    /// disks. Its entry is in the table of its home, which cannot be read.
-    pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
-        let Some(takeover) = domu_notes::takeover(system, domu) else {
-            return Vec::new();
-        };
-        let mut hosts = Vec::from_iter(takeover.home);
-        let (_, disks) = self.find_config(system, domu);
-        for host in self
-            .minimal_snapshot_for_disks(system, domu, &disks)
-            .hosts_with_all_disks()
-        {
-            add_host(&mut hosts, &host);
-        }
-        hosts
-    }
-
-    /// Whether the domU is being moved. Its takeover must stay meanwhile: a move that fails still
-    /// needs it, and one that succeeds passes it on.
+    /// Whether the domU has an unfinished migration, or a process holds its lock for any purpose.
     pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
             .state_entry(domu)
@@ -139,12 +143,30 @@ impl HostState {
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 
-    /// Whether a writable disk of the domU is Primary on a peer, and not here.
+    /// Whether at least one writable disk in the domU's config is Primary on a peer, and not here.
     pub(crate) fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         let (_, disks) = self.find_config(system, domu);
         resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()
             .filter_map(|name| self.drbd.kernel_replica(name))
             .any(|replica| replica.role != Role::Primary && replica.peer_is_primary())
+    }
+
+    /// Where a domU that was taken over may migrate to: its home, if that is known, and then the
+    /// other hosts that have all its disks. This takes the place of its table entry, which is on
+    /// its home and cannot be read from here.
+    ///
+    /// There are none without a takeover. Any saved one counts, whatever DRBD shows.
+    pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
+        let Some(takeover) = domu_notes::takeover(system, domu) else {
+            return Vec::new();
+        };
+        let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();
+        let (_, disks) = self.find_config(system, domu);
+        let snapshot = self.minimal_snapshot_for_disks(system, domu, &disks);
+        for host in snapshot.hosts_with_all_disks() {
+            add_host(&mut hosts, &host);
+        }
+        hosts
     }
 }

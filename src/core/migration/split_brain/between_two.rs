@@ -1,0 +1,441 @@
+//! Decides what to advise for a resource that is StandAlone between the two ends.
+//!
+//! As a rule the advice begins with a *plain connect*, one without `--discard-my-data`. That is
+//! enough if the resource was only disconnected. With a split brain DRBD goes StandAlone again, and
+//! what follows depends on the first of these cases that applies:
+//!
+//! 1. The disk of an end has failed, or the domU is on an end without a disk. No discard is
+//!    advised.
+//! 2. One end has no changes of its own. The advice is to discard there, which loses nothing.
+//! 3. Both ends may have changes. The operator has to choose the loser.
+
+use super::commands::{
+    DiscardCondition, advice_to_connect, advice_to_discard, link_ends, other_end,
+};
+use super::{ResourceProblem, as_shared_split, inspected_ends, warning_about_other_domus};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::connect::{
+    ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
+};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_useless_migration_domain};
+use crate::core::message::Message;
+use crate::core::migration::by_hand::recover_afterwards;
+use crate::core::migration::{Migration, is_promoted_early};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
+use crate::msg;
+
+/// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`
+/// is its replica on `here`. `migration` goes from `here` to `there`, if one is being cleaned up.
+///
+/// A discard begins by destroying the domU's domains on the loser. For a domU with several
+/// resources that is to be advised only once, so `destroyed_on` collects the losers of all calls.
+pub(crate) fn split_between_two(
+    resource: &ResourceSnapshot,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: Option<&Migration>,
+    destroyed_on: &mut Vec<HostName>,
+) -> ResourceProblem {
+    let name = &resource.replica.resource;
+    let ends = inspected_ends(here, there);
+    if let Some(shared) = as_shared_split(name, &ends) {
+        return shared;
+    }
+    let [local_end, peer_end] = link_ends(resource, here, there);
+    let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<&DomuSnapshot>) =
+        ends.iter().copied().partition(|end| has_live_domain(end));
+    let split = SplitOfTwo {
+        name,
+        resource,
+        here,
+        there,
+        ends,
+        with_domain,
+        without_domain,
+        migration,
+        is_known_split_brain: migration
+            .is_some_and(|migration| migration.reconnected_resources.contains(name)),
+        connect_refusal: may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err(),
+    };
+    let what = split.describe();
+    let mut advice = split.advice_to_resolve(destroyed_on);
+    advice.extend(split.advice_to_recover());
+    ResourceProblem {
+        resource: name.clone(),
+        what,
+        advice,
+    }
+}
+
+/// What is known of a resource that is StandAlone between two hosts.
+struct SplitOfTwo<'a> {
+    name: &'a ResourceName,
+    /// The replica on `here`.
+    resource: &'a ResourceSnapshot,
+
+    here: &'a DomuSnapshot,
+    /// `None`: the other host could not be inspected.
+    there: Option<&'a DomuSnapshot>,
+    /// `here`, and `there` if it was inspected.
+    ends: Vec<&'a DomuSnapshot>,
+    /// The ends where the domU is running or paused.
+    with_domain: Vec<&'a DomuSnapshot>,
+    /// The rest of `ends`.
+    without_domain: Vec<&'a DomuSnapshot>,
+
+    /// The migration from `here` to `there`, if one is being cleaned up.
+    migration: Option<&'a Migration>,
+    /// The cleanup of that migration has tried a plain connect, and the resource is StandAlone
+    /// again.
+    is_known_split_brain: bool,
+    /// Why a plain connect is unsafe: DRBD could overwrite one end by itself, because of an
+    /// `after-sb` policy or because that end has no quorum. `None`: it is safe.
+    connect_refusal: Option<ConnectRefusal>,
+}
+
+impl<'a> SplitOfTwo<'a> {
+    /// Says what is wrong.
+    fn describe(&self) -> Message {
+        let (name, domu) = (self.name, &self.here.domu);
+        let what = match self.there {
+            Some(_) if self.is_known_split_brain => msg!("{} is a split brain", name),
+            Some(_) => msg!("{} is disconnected, perhaps by a split brain", name),
+            None if self.here.running_domain().is_none() => {
+                msg!("{} is StandAlone, and its peer is unreachable", name)
+            }
+            None => msg!(
+                "{} is StandAlone; {} may be RUNNING on its peer as well",
+                name,
+                domu
+            ),
+        };
+        // The refusal is about a plain connect, which is not advised for a known split brain.
+        match &self.connect_refusal {
+            Some(refusal) if !self.is_known_split_brain => {
+                Message::join([what, refusal.message()], "; ")
+            }
+            _ => what,
+        }
+    }
+
+    /// The advice that gets the two ends connected, by the cases at the top of this file.
+    fn advice_to_resolve(&self, destroyed_on: &mut Vec<HostName>) -> Vec<Advice> {
+        let name = self.name;
+        if let Some(end) = self.ends.iter().find(|end| has_failed_disk(end, name)) {
+            // The other end must not be discarded: it may be the only one that can be read.
+            let rescue = Advice::rescue_failed_disk(name, &end.host);
+            let stop = advice_to_stop_and_connect(&end.host);
+            return [vec![rescue], self.plain_connect(), vec![stop]].concat();
+        }
+        let mut with_domain = self.with_domain.iter();
+        if let Some(end) = with_domain.find(|end| is_diskless_on_purpose(end, name)) {
+            // The guest's data is on the other hosts, so none of them is to be discarded for it.
+            let stop = advice_to_stop_and_connect(&end.host);
+            return [self.plain_connect(), vec![stop]].concat();
+        }
+        match self.loser_without_changes() {
+            Some((loser, why)) => self.advice_for_harmless_discard(loser, why, destroyed_on),
+            None => self.advice_to_choose_loser(destroyed_on),
+        }
+    }
+
+    /// The advice for a plain connect. If that is unsafe, the advice is to remove the `after-sb`
+    /// policies, or to connect only if the end without a quorum has no changes that are needed.
+    fn plain_connect(&self) -> Vec<Advice> {
+        // The cleanup has tried it already.
+        if self.is_known_split_brain {
+            return Vec::new();
+        }
+        let advice = advice_to_connect(self.name, &self.ends);
+        guard_connect_advice(advice, self.connect_refusal.as_ref())
+    }
+
+    /// The end that loses nothing when it gets the data of the other, and a sentence that says why.
+    /// An end that has the domU is never proposed, because a discard would destroy its domain.
+    fn loser_without_changes(&self) -> Option<(&'a DomuSnapshot, Message)> {
+        let (name, here) = (self.name, self.here);
+        for &end in &self.without_domain {
+            let Some(other) = other_end(&self.ends, end) else {
+                continue;
+            };
+            if end.host == here.host && self.is_source_without_changes() {
+                let why = msg!(
+                    "No data will be lost: {} was suspended on {} all the time.",
+                    here.domu,
+                    end.host
+                );
+                return Some((end, why));
+            }
+            if has_written_nothing(name, end, other) {
+                let why = msg!(
+                    "No data will be lost: {} has written nothing since the two were last equal.",
+                    end.host
+                );
+                return Some((end, why));
+            }
+        }
+        None
+    }
+
+    /// Whether the course of the migration shows that its source, `here`, has no changes of its
+    /// own. The domU has gone on at the target with all writes, and has stayed suspended on the
+    /// source ever since.
+    fn is_source_without_changes(&self) -> bool {
+        let (Some(migration), Some(there)) = (self.migration, self.there) else {
+            return false;
+        };
+        let stayed_suspended = migration.was_suspended && !migration.has_tried_resume;
+        self.is_known_split_brain
+            && has_live_domain(there)
+            && stayed_suspended
+            && target_had_all_writes(self.name, self.here, there)
+    }
+
+    /// The advice to discard on `loser`, which has no changes to lose, as `why` says.
+    fn advice_for_harmless_discard(
+        &self,
+        loser: &DomuSnapshot,
+        why: Message,
+        destroyed_on: &mut Vec<HostName>,
+    ) -> Vec<Advice> {
+        let is_refused_for_quorum = self
+            .connect_refusal
+            .as_ref()
+            .is_some_and(|refusal| !refusal.is_by_policy());
+        let (mut advice, condition) = if self.is_known_split_brain || is_refused_for_quorum {
+            // A plain connect has failed already, or could overwrite the keeper. So the discard is
+            // advised at once.
+            (Vec::new(), DiscardCondition::Always)
+        } else {
+            // This includes a refusal for an `after-sb` policy, which `plain_connect` advises
+            // removing.
+            (self.plain_connect(), DiscardCondition::IfStandAloneAgain)
+        };
+        advice.push(Advice::Do(why));
+        advice.extend(advice_to_discard(
+            self.name,
+            &[loser],
+            &self.ends,
+            condition,
+            destroyed_on,
+        ));
+        advice
+    }
+
+    /// The advice for two ends that may both have changes, so that the operator has to choose.
+    fn advice_to_choose_loser(&self, destroyed_on: &mut Vec<HostName>) -> Vec<Advice> {
+        let mut advice = self.advice_before_choice();
+        if let [keeper] = self.with_domain[..]
+            && let [loser] = self.without_domain[..]
+        {
+            advice.extend(self.advice_to_prefer(keeper, loser, destroyed_on));
+        } else {
+            // Nothing speaks for one end, so a discard is offered on each that was inspected.
+            let losers = &self.ends;
+            let condition = DiscardCondition::IfChangesCanGo;
+            advice.extend(advice_to_discard(
+                self.name,
+                losers,
+                &self.ends,
+                condition,
+                destroyed_on,
+            ));
+        }
+        advice
+    }
+
+    /// What comes before the choice of a loser: the warnings, the plain connect, and how much each
+    /// end has written.
+    fn advice_before_choice(&self) -> Vec<Advice> {
+        let name = self.name;
+        let mut advice = Vec::new();
+        // A resource with two Primaries or several volumes may also hold the disks of other domUs.
+        // They could go unnoticed, because nothing shows what is on an inactive volume group.
+        let configured = &self.resource.configured;
+        if configured.options.two_primaries || configured.volumes.len() > 1 {
+            advice.push(warning_about_other_domus(name));
+        }
+        let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
+        advice.push(Advice::Do(back_up));
+        advice.extend(self.plain_connect());
+        if !self.is_known_split_brain {
+            advice.push(Advice::Do(msg!(
+                "If it is StandAlone again, decide whose changes to discard for good."
+            )));
+        }
+        if let Some(there) = self.there {
+            advice.extend(describe_writes_of_both(name, self.here, there));
+        }
+        advice
+    }
+
+    /// The advice if the domU is on `keeper` and not on `loser`. It proposes to keep the data that
+    /// the domU is using.
+    fn advice_to_prefer(
+        &self,
+        keeper: &DomuSnapshot,
+        loser: &DomuSnapshot,
+        destroyed_on: &mut Vec<HostName>,
+    ) -> Vec<Advice> {
+        let domu = &self.here.domu;
+        let mut advice = Vec::new();
+        // A paused guest on the keeper can go on at once. It need not wait for the resync.
+        let domain = keeper.domain_named(DomainNameKind::Plain);
+        if domain.is_some_and(|domain| domain.domain.state.paused) {
+            let unpause = format!("{} unpause {domu}", keeper.toolstack);
+            let keep = msg!("{} has the data to keep", keeper.host);
+            advice.push(Advice::If(keep, unpause).on(&keeper.host));
+        }
+        let condition = DiscardCondition::IfChangesCanGo;
+        advice.extend(advice_to_discard(
+            self.name,
+            &[loser],
+            &self.ends,
+            condition,
+            destroyed_on,
+        ));
+        // The opposite choice is offered too, unless the loser's domain has written nothing.
+        if !has_unused_migration_domain(loser) {
+            advice.push(advice_to_keep_other_data(loser, keeper));
+        }
+        advice
+    }
+
+    /// The advice to run `recover` afterwards, in the cases that leave it something to do.
+    fn advice_to_recover(&self) -> Vec<Advice> {
+        let (resource, domu) = (self.resource, &self.here.domu);
+        let mut advice = Vec::new();
+        // A discard connects only the keeper, which leaves the third host disconnected.
+        if has_third_disk(resource) {
+            let is_over = msg!("the resync is over");
+            advice.push(Advice::recover(domu).when(is_over));
+        }
+        // The other host could not be inspected, so a discard was offered only for this one. To
+        // keep the data here, the operator needs the commands that `recover` prints on that host.
+        if self.there.is_none()
+            && let Some(peer) = resource.replica.peers.first()
+            && let Some(other_host) = DrbdLink::of(peer, Some(&resource.configured)).host()
+        {
+            let keep = msg!("{} has the data to keep", self.here.host);
+            advice.push(Advice::recover(domu).when(keep).on(other_host));
+        }
+        // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how
+        // the other can go on.
+        let mut domains = self.ends.iter().flat_map(|end| &end.domains);
+        if domains.any(|domain| domain.domain.state.paused) {
+            advice.push(recover_afterwards(domu));
+        }
+        advice
+    }
+}
+
+/// Whether the domU is running or paused on that host, under its own name.
+fn has_live_domain(end: &DomuSnapshot) -> bool {
+    let state = end
+        .domain_named(DomainNameKind::Plain)
+        .map(|domain| &domain.domain.state);
+    state.is_some_and(|state| state.shutdown.is_none() && !state.dying)
+}
+
+/// Whether `end` should have a disk of the resource, and has lost it.
+fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
+    let on = DomuOnHost::of(end);
+    on.disk(name).is_some_and(DiskOnHost::has_failed)
+}
+
+/// Whether drbd.conf has `disk none` for `end` (DRBD 9).
+fn is_diskless_on_purpose(end: &DomuSnapshot, name: &ResourceName) -> bool {
+    let on = DomuOnHost::of(end);
+    on.disk(name).is_some_and(DiskOnHost::is_diskless)
+}
+
+/// Whether more than one peer of this replica has a disk.
+fn has_third_disk(resource: &ResourceSnapshot) -> bool {
+    let links = resource.links();
+    links.iter().filter(|link| !link.is_diskless).count() > 1
+}
+
+/// Whether `end` has written nothing alone, and the disk of `other` is UpToDate.
+fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    let is_up_to_date = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
+    other.replica(name).is_some_and(is_up_to_date)
+        && kib_written_alone(end, name, &other.host) == Some(0)
+}
+
+/// How much each of the two hosts has written without the other, if DRBD on both tells it.
+fn describe_writes_of_both(
+    name: &ResourceName,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> Option<Advice> {
+    let written = |end: &DomuSnapshot, other: &DomuSnapshot| {
+        let host = &end.host;
+        Some(match kib_written_alone(end, name, &other.host)? {
+            kib @ 0..1024 => format!("{host} {kib} KiB"),
+            kib => format!("{host} {} MiB", kib / 1024),
+        })
+    };
+    let written = [written(here, there)?, written(there, here)?].join(", ");
+    let text = msg!(
+        "Written since the two were last equal, at most: {}",
+        written
+    );
+    Some(Advice::Do(text))
+}
+
+/// How many KiB a host has written without `peer`.
+fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
+    end.replica(name)?.kib_written_without(peer)
+}
+
+/// Whether the target of a migration, `there`, had all writes of the source when the domU went on.
+///
+/// Usually DRBD ensures that, because it refuses to promote the target without a connection. That
+/// does not help if the target was promoted while the domU still ran on the source. Nor does it
+/// hold with DRBD 8.3, where a migration cannot set the fencing that causes the refusal.
+fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    !is_promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
+}
+
+/// Whether `end` has a domain that a migration has left behind, and that has written nothing.
+fn has_unused_migration_domain(end: &DomuSnapshot) -> bool {
+    let entry = end.state_entry.as_ref();
+    let mut domains = end.domains.iter();
+    domains
+        .any(|domain| entry.is_some_and(|entry| is_useless_migration_domain(&domain.domain, entry)))
+}
+
+/// What to do instead of a discard, if the plain connect fails. `host` has no usable disk.
+fn advice_to_stop_and_connect(host: &HostName) -> Advice {
+    Advice::Do(msg!(
+        "If it is StandAlone again, stop the domU on {}, then connect DRBD on both hosts.",
+        host
+    ))
+}
+
+/// The advice for keeping the data of `end`, although `keeper` has the domU. `end` may have the
+/// newer data: a failover may have started the domU on a disk that had been disconnected for long.
+fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
+    let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
+    let recover = OwnCommand::Recover(domu).to_string();
+    // A paused guest cannot shut down.
+    Advice::Do(match keeper.running_domain() {
+        Some(_) => msg!(
+            "To keep {}'s data instead, shut {} down on {} first, then: {}",
+            other,
+            domu,
+            host,
+            recover
+        ),
+        None => msg!(
+            "To keep {}'s data instead, destroy {} on {} first, then: {}",
+            other,
+            domu,
+            host,
+            recover
+        ),
+    })
+}
