@@ -1,8 +1,8 @@
 //! Builds the command lines of `drbdadm` and `drbdsetup`, each as a [`Call`] with a time limit.
 //! Nothing is run here.
 //!
-//! drbdadm has time limits of its own, but they can be long: it waits 121 s for a promotion on 8.3,
-//! and up to 600 s in later versions.
+//! drbdadm has time limits of its own, but they depend on its version, and can be long: it waits
+//! 121 s for a promotion on 8.3, and up to 600 s in later versions. So they are not relied on.
 
 use crate::core::drbd::{DrbdVersion, Options, ResourceConfig};
 use crate::core::names::ResourceName;
@@ -26,7 +26,8 @@ pub fn events2() -> Call {
     call
 }
 
-/// The call that prints all of drbd.conf. For `--dry-run` see [`crate::drbd::dump_xml`].
+/// The call that prints all of drbd.conf. With `--dry-run`, each resource has the options that it
+/// inherits from `common`, and the replication addresses need not be up.
 pub fn dump_xml() -> Call {
     Call::new("drbdadm", ["dump-xml", "--dry-run"]).with_time_limit(QUERY_TIMEOUT)
 }
@@ -45,7 +46,7 @@ pub(super) fn change(args: &[&str], limit: Duration) -> Call {
 }
 
 /// The calls of `drbdsetup` that promote a resource, as `drbdadm primary` would run them: one on
-/// DRBD 9, and one for each volume on DRBD 8.
+/// DRBD 9, and one for each volume on DRBD 8. They save drbdadm's reading of all of drbd.conf.
 pub(super) fn primary(version: DrbdVersion, configured: &ResourceConfig) -> Vec<Call> {
     let minors = configured.volumes.iter().map(|v| v.minor.to_string());
     match version {
@@ -64,7 +65,7 @@ fn set_role(args: [&str; 2]) -> Call {
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
 ///
 /// On 8.4 `fencing` is strengthened before two Primaries are allowed, and weakened after they are
-/// forbidden. On 8.3 they cannot be changed at run time, so the error says what to put into
+/// forbidden. On 8.3 neither option can be changed at run time, so the error says what to put into
 /// drbd.conf.
 pub fn set_options(
     version: DrbdVersion,

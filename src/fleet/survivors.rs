@@ -1,10 +1,16 @@
-//! Compares with the other survivors since when a host has been absent.
+//! Keeps a host declared dead although a resync between the survivors has changed DRBD's metadata.
+//! This matters only for a resource with three or more disks.
 //!
-//! The *survivors* of a resource are the hosts with a disk that are still connected while another
-//! host is absent. Their *proof* that a dead host has not been back is its bitmap UUID in DRBD's
-//! metadata. A resync between survivors rewrites that UUID on its target. So they exchange their
-//! *views*, one [`PeerAbsence`] for each resource and absent host, and the target saves what its
-//! new UUID stands for. [`crate::core::absence`] has the details.
+//! Say that C is dead, and that A and B, the *survivors*, are still connected:
+//!
+//! 1. A and B have the bitmap UUID 10 for C. As long as it stays 10, it is a *proof* that C has not
+//!    been back, and the declaration that C is dead counts.
+//! 2. A resyncs B. DRBD thereby changes B's bitmap UUID for C, say to 20, and B has lost its proof.
+//! 3. A and B exchange their *views*: a [`PeerAbsence`] for each resource and absent host.
+//! 4. B learns that A has the same data, and still has 10. It saves a note that its 20 stands
+//!    for 10, and so has its proof again.
+//!
+//! This file does the exchange and saves the notes. [`crate::core::absence`] decides on them.
 
 use crate::core::absence::{AbsentPeer, PeerAbsence};
 use crate::core::dead_host::{BitmapUuids, DeadHost};
@@ -15,11 +21,11 @@ use crate::host::store::{dead_hosts, rewritten_uuids};
 use crate::peer::{RemoteHost, ssh};
 use crate::system::System;
 
-/// Lets this host and its connected peers restore each other's proofs that a dead host has not been
-/// back, for these resources. It does nothing unless one replica is absent and another is
-/// connected.
+/// Exchanges views about these resources with the other survivors, so that each can restore its
+/// proofs. It does nothing unless one replica is absent and another is connected.
 ///
-/// Returns the resources for which it has to be repeated, because a resync is still running here.
+/// Returns the resources for which it has to be repeated later, because a resync to this host is
+/// still running, and may change the bitmap UUIDs here.
 pub(crate) fn renew_absence_proofs(
     system: &dyn System,
     this_host: &HostName,
@@ -37,57 +43,67 @@ pub(crate) fn renew_absence_proofs(
     for dead in dead_hosts::read(system) {
         with_dead_host.extend(dead.disks.into_keys());
     }
-    // This host may learn the proof only from the last peer. All before that one get a second turn,
-    // so that they can learn it from this host.
+    // Perhaps only the last peer has a proof. This host then learns it last, so all other peers get
+    // a second turn, in which they can learn it from this host.
     let all_but_last = &hosts[..hosts.len() - 1];
     for host in hosts.iter().chain(all_but_last) {
-        let our_view = view_for(system, drbd, host, &resources);
-        match RemoteHost::new(system, this_host, host).exchange_absences(&our_view) {
-            Ok(their_view) => {
-                // An equal view proves nothing new. What another one proves is saved as if the peer
-                // had sent it in a request, but the answer is not needed.
-                if their_view != our_view {
-                    answer_absences(system, drbd, host, &their_view);
-                }
-                let proved = their_view
-                    .into_iter()
-                    .filter(|absence| absence.is_declared_dead);
-                with_dead_host.extend(proved.map(|absence| absence.resource));
+        let their_view = exchange_views(system, this_host, drbd, host, &resources);
+        for absence in their_view {
+            if absence.is_declared_dead {
+                with_dead_host.push(absence.resource);
             }
-            // An older release does not know this request.
-            Err(error) if error.is_unknown_request() => {}
-            Err(error) => system.log(&error.reason()),
         }
     }
-    // A resync rewrites the UUID only on its target, and without a declaration there is no proof to
-    // keep.
+    // Without a declaration there is no proof to keep.
     resources.retain(|name| with_dead_host.contains(name) && is_resync_target(drbd, name));
     resources.into_iter().cloned().collect()
 }
 
-/// Learns from the view that `peer` has sent, and returns this host's view of the same resources.
+/// Sends this host's view to `peer`, and learns from the one that comes back. Returns the peer's
+/// view, which is empty if the request has failed.
+fn exchange_views(
+    system: &dyn System,
+    this_host: &HostName,
+    drbd: &DrbdState,
+    peer: &HostName,
+    resources: &[&ResourceName],
+) -> Vec<PeerAbsence> {
+    // The peer has told nothing yet, so this only reads the view.
+    let our_view = learn_and_make_view(system, drbd, peer, resources, &[]);
+    let their_view = match RemoteHost::new(system, this_host, peer).exchange_absences(&our_view) {
+        Ok(their_view) => their_view,
+        // An older release does not know this request.
+        Err(error) if error.is_unknown_request() => return Vec::new(),
+        Err(error) => {
+            system.log(&error.reason());
+            return Vec::new();
+        }
+    };
+    // There is nothing to learn from an equal view.
+    if their_view != our_view {
+        learn_and_make_view(system, drbd, peer, &resources_in(&their_view), &their_view);
+    }
+    their_view
+}
+
+/// The other end of the exchange: learns from the view that `peer` has sent, and returns this
+/// host's view of the same resources.
 pub(crate) fn answer_absences(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
     their_view: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
-    let resources = unique(their_view.iter().map(|absence| &absence.resource));
-    compare_absences(system, drbd, peer, &resources, their_view)
+    learn_and_make_view(system, drbd, peer, &resources_in(their_view), their_view)
 }
 
-/// This host's view of the resources that it has in common with `peer`. Nothing is saved.
-fn view_for(
-    system: &dyn System,
-    drbd: &DrbdState,
-    peer: &HostName,
-    resources: &[&ResourceName],
-) -> Vec<PeerAbsence> {
-    compare_absences(system, drbd, peer, resources, &[])
+fn resources_in(view: &[PeerAbsence]) -> Vec<&ResourceName> {
+    unique(view.iter().map(|absence| &absence.resource))
 }
 
-/// Learns from a peer's view of the absent hosts, saves what is new, and returns this host's view.
-fn compare_absences(
+/// Saves a note for each proof that this host can adopt from `their_view`, which is that of `peer`.
+/// Returns this host's view of the resources, with what it has just learned.
+fn learn_and_make_view(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
@@ -106,6 +122,8 @@ fn compare_absences(
             let theirs = their_view
                 .iter()
                 .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
+            // There is a note to save if the peer has a proof that this host lacks, and both have
+            // the same data generation.
             if let Some(rewritten) =
                 theirs.and_then(|theirs| absent.note_from_survivor(theirs, declared))
             {

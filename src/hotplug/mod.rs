@@ -3,6 +3,11 @@
 //! Xen runs one process for each disk, all at once, and kills it after 40 seconds. During a
 //! migration the guest is paused meanwhile, so few programs are run, no other host is asked, and
 //! drbd.conf is taken from a cache that `migrate2` has written.
+//!
+//! * `add` attaches a disk, with the help of `promote`, and `remove` detaches it.
+//! * `caller` finds out what the toolstack is doing, and `resource` locks the disk's resource.
+//! * `reservation` keeps a resource Primary for a disk that is about to be attached again.
+//! * `background` demotes a resource when no other process is left to do it.
 
 mod add;
 pub mod background;
@@ -26,6 +31,8 @@ use std::time::Duration;
 const WORK_LIMIT: Duration = Duration::from_secs(27);
 /// How long it may take to report an error to the toolstack.
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
+/// The length to which an error is shortened. xenstore limits the size of a value.
+const LONGEST_ERROR: usize = 500;
 
 /// Runs one call of the script, and returns its exit code. An error is also reported to the
 /// toolstack.
@@ -55,8 +62,8 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
         return Ok(0);
     };
     system.log(&one_line(&why.english()));
-    // The line may be translated. No code of ours has to recognise it, since every xl whose output
-    // this program reads runs in the C locale.
+    // The toolstack prints this line, so it is in the user's language. When this program runs `xl`
+    // and reads its output, that is English, because it runs `xl` in the C locale.
     let line = one_line(&context.console.language().text(&why));
     system.set_program_deadline(system.clock() + REPORT_LIMIT);
     if store::report_error(system, path, &line).is_err() {
@@ -65,7 +72,7 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     Ok(1)
 }
 
-/// Shortens a text to one line for xenstore, which limits the size of a value.
+/// Makes one short line of an error.
 fn one_line(text: &str) -> String {
-    shortened(&join(text.lines().map(str::trim), ". "), 500)
+    shortened(&join(text.lines().map(str::trim), ". "), LONGEST_ERROR)
 }

@@ -16,7 +16,8 @@ const NO_BREAK_SPACE: char = '\u{e001}';
 
 const SPACES: [char; 2] = [' ', NO_BREAK_SPACE];
 
-/// Parentheses that take more columns than this count as another program's error message.
+/// The most columns that a remark in parentheses takes. Longer parentheses at the end of a line
+/// count as another program's error message.
 const LONGEST_REMARK: usize = 30;
 
 /// Marks a command for [`wrap_text`], which does not break its line.
@@ -39,12 +40,12 @@ pub(crate) fn wrap_text(text: &str, hanging_indent: usize) -> String {
         let indent = plain.len() - plain.trim_start().len() + hanging_indent;
         match start_of_quoted_error(line) {
             Some(at) => {
-                let (sentence, printed) = line.split_at(at);
-                let printed = format!("{:indent$}{printed}", "");
+                let (sentence, error) = line.split_at(at);
+                let error = format!("{:indent$}{error}", "");
                 format!(
                     "{}\n{}",
                     wrap_line(sentence, indent),
-                    wrap_line(&printed, indent)
+                    wrap_line(&error, indent)
                 )
             }
             None => wrap_line(line, indent),
@@ -55,6 +56,7 @@ pub(crate) fn wrap_text(text: &str, hanging_indent: usize) -> String {
 
 /// Wraps the last cell of a row, which begins in the column `begin`.
 pub(crate) fn wrap_last_cell(text: &str, begin: usize) -> String {
+    // Spaces stand in for the earlier cells while the text is wrapped, and are then cut off.
     let lines = wrap_line(&format!("{:begin$}{text}", ""), begin);
     lines.get(begin..).unwrap_or_default().to_string()
 }

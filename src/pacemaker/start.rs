@@ -4,7 +4,7 @@
 //! The usual start is tried first. If it is refused while DRBD is not connected to some hosts, the
 //! *missing peers*, there are two more ways. If the cluster shows all of them as down, the domU is
 //! started as in a failover. If all of them say over ssh that their data is unusable, it is started
-//! without them.
+//! without them. Unlike an absent host, a missing peer need not have a disk.
 
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
@@ -28,9 +28,9 @@ use std::time::Duration;
 /// The time between two attempts. DRBD may connect, or a host be fenced, within seconds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A quorum keeps a missing host from writing, but the domU may still run there. So the agent does
-/// not accept it in place of that host.
-const TRUST_QUORUM: bool = false;
+/// The argument `trust_quorum` of the agent's starts. A quorum keeps a missing host from writing,
+/// but the domU may still run there. So the agent does not accept it in place of that host.
+const AGENT_TRUSTS_QUORUM: bool = false;
 
 /// Tries to start the domU until that succeeds, or Pacemaker's timeout is nearly over.
 pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
@@ -56,7 +56,7 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
     }
 }
 
-/// Tries once to start the domU: as usual, or as a failover if its missing hosts were fenced.
+/// Tries once to start the domU: as usual, or else without its missing peers.
 fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     match read_state_entry(context, domu)? {
         // A migration was interrupted. If it cannot be ended, the gate judges what is left of it.
@@ -69,7 +69,8 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => remove_state_entry(context, domu)?,
         None => {}
     }
-    let Err(refused) = single::start(context, domu, StartCause::Cluster, TRUST_QUORUM) else {
+    let Err(refused) = single::start(context, domu, StartCause::Cluster, AGENT_TRUSTS_QUORUM)
+    else {
         return Ok(());
     };
     start_without_missing_peers(context, domu, refused)
@@ -111,7 +112,7 @@ fn start_without_missing_peers(
     if missing.iter().all(has_unusable_data) {
         check_old_data_notes(context, &host_state.host, &resources)?;
         let cause = StartCause::ClusterWithOutdatedPeers;
-        return single::start(context, domu, cause, TRUST_QUORUM).map(drop);
+        return single::start(context, domu, cause, AGENT_TRUSTS_QUORUM).map(drop);
     }
 
     // A missing peer may still run the domU.
@@ -149,7 +150,7 @@ struct MissingPeer {
 fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult<Vec<MissingPeer>> {
     let mut missing = Vec::new();
     for &resource in resources {
-        let (Some(replica), Some(file)) = (
+        let (Some(replica), Some(configured)) = (
             drbd.kernel_replica(resource),
             drbd.configured_resource(resource),
         ) else {
@@ -159,7 +160,7 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
             let why = msg!("the data of DRBD {} here may be old", resource);
             return Err(failed(why));
         }
-        for link in links(replica, Some(file)) {
+        for link in links(replica, Some(configured)) {
             if link.is_connected() {
                 continue;
             }

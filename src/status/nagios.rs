@@ -54,8 +54,8 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     }
 }
 
-/// The alerts of a report: its problems (`entries`), and the domUs that are or may be down without
-/// such a problem (`outages`). The domUs of hosts that do not answer are joined into one alert.
+/// The alerts of a report: its outages, and then its problems. An *outage* is a domU that is or may
+/// be down although no problem says so. A person sees that in the table, but monitoring does not.
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let is_unreachable = |outage: &&Diagnostic| {
         let domu = outage.subject.domu();
@@ -64,6 +64,7 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let (unreachable_outages, other_outages): (Vec<_>, Vec<_>) =
         report.outages.iter().partition(is_unreachable);
     let mut alerts = Vec::new();
+    // The domUs whose hosts do not answer all have the same text, so they share one alert.
     if let Some(first) = unreachable_outages.first() {
         let domus = unreachable_outages
             .iter()
@@ -79,6 +80,8 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
 fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic> {
     match result {
         Err(failure) => Some(alert_of(failure)),
+        // With `--fleet` this code means that a domU was not found. Without it, it means a fault in
+        // the table, which is among the problems already.
         Ok(Exit::Usage) if args.fleet => {
             let what = format!("not all of these were found: {}", args.domus.join(", "));
             Some(alert_of(Failure::new(Exit::Usage, what)))
@@ -87,6 +90,7 @@ fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic>
     }
 }
 
+/// The performance data of `status`.
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
     let count = |matches: fn(&DomuSummary) -> bool| {
         report.domus.iter().filter(|domu| matches(domu)).count()
@@ -94,6 +98,7 @@ fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
     vec![
         ("domus", report.domus.len()),
         ("running", count(is_running)),
+        // An `Away` domU is on a host that was not asked, so it is not known to run.
         ("away", count(|domu| domu.state == DomuState::Away)),
         ("off", count(|domu| domu.state == DomuState::Off)),
         ("degraded", count(is_degraded)),
@@ -132,6 +137,7 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
     let problems = findings
         .iter()
         .filter(|finding| finding.level() != Level::Ok);
+    // The domUs that are ready to migrate, or to return home.
     let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
         ok_summary: format!("{} checked, no problems", count_of_domus(domu_count)),
@@ -152,23 +158,21 @@ fn count_of_domus(count: usize) -> String {
     }
 }
 
-/// Whether a command line asks for this output, even if it is wrong otherwise, so that clap
-/// cannot parse it. The value may be a word of its own (`-o nagios`) or be attached (`-onagios`,
-/// `--output=nagios`), and `-o` may be combined with `-H` or `-v`.
+/// Whether a command line asks for this output. It works without clap, so that wrong usage can be
+/// reported in this format too.
 pub(crate) fn is_nagios_output_requested(words: &[String]) -> bool {
-    let mut previous = "";
-    for word in words {
-        let option = match word.strip_suffix("nagios") {
-            Some("") => previous,
-            Some(option) => option.trim_end_matches('='),
-            None => "",
-        };
-        if ["--output", "-o", "-Ho", "-vo"].contains(&option) {
-            return true;
-        }
-        previous = word;
-    }
-    false
+    // `-o` may be combined with `-H` or `-v`.
+    let is_output_option = |word: &str| matches!(word, "--output" | "-o" | "-Ho" | "-vo");
+    // As in `-o nagios`.
+    let has_separate_value = words
+        .windows(2)
+        .any(|pair| is_output_option(&pair[0]) && pair[1] == "nagios");
+    // As in `-onagios` or `--output=nagios`.
+    let has_attached_value = words
+        .iter()
+        .filter_map(|word| word.strip_suffix("nagios"))
+        .any(|option| is_output_option(option.trim_end_matches('=')));
+    has_separate_value || has_attached_value
 }
 
 /// Turns a failure into an alert. Only its first line becomes the alert's text, which the summary
@@ -205,6 +209,7 @@ impl PluginOutput {
         exit_code
     }
 
+    /// The lines to print, with the worst alert first, and the exit code for that alert.
     pub(crate) fn text_and_exit_code(mut self) -> (String, i32) {
         self.alerts.sort_by_key(|alert| Reverse(alert.severity));
         let worst = self
@@ -231,6 +236,7 @@ impl PluginOutput {
         (text, exit_code)
     }
 
+    /// The text for the first line. The alerts must be sorted, with the worst first.
     fn summary(&self) -> String {
         let Some((worst, others)) = self.alerts.split_first() else {
             return self.ok_summary.clone();

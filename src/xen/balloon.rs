@@ -9,11 +9,11 @@ use crate::system::System;
 use crate::xen::XenInfo;
 use std::path::Path;
 
-/// How many MiB of its available memory Domain-0 keeps as a reserve. xl has no such care: it would
-/// shrink Domain-0 to 128 MiB, however much of it is in use.
-const RESERVE_MIB: u64 = 128;
+/// How many MiB of its unused memory Domain-0 keeps free. xl itself takes no such care: it shrinks
+/// Domain-0 however much of its memory is in use.
+const KEEP_FREE_MIB: u64 = 128;
 
-/// What Domain-0 keeps at least, in MiB.
+/// The least total size that is left to Domain-0, in MiB.
 const DOM0_MIN_MIB: u64 = 256;
 
 /// How many MiB Domain-0 can give up: what it does not use, as long as it keeps its minimum size.
@@ -40,13 +40,13 @@ pub(crate) fn spare_memory(
         return 0;
     };
     let available = text("/proc/meminfo").and_then(|meminfo| available_mib(&meminfo));
-    let unused = available.unwrap_or(0).saturating_sub(RESERVE_MIB);
+    let unused = available.unwrap_or(0).saturating_sub(KEEP_FREE_MIB);
     unused.min(dom0_mib.saturating_sub(floor))
 }
 
-/// Whether xl takes memory from Domain-0, by `autoballoon` in xl.conf. By default it does unless
-/// Domain-0 has a fixed size, by `dom0_mem=` on Xen's `command_line`. If that line is unknown, it
-/// is assumed not to.
+/// Whether xl takes memory from Domain-0, by `autoballoon` in xl.conf. By default it does so only
+/// if Xen's `command_line` lacks `dom0_mem=`, which gives Domain-0 a fixed size. An unknown command
+/// line counts as one with a fixed size.
 fn xl_balloons(conf: &str, command_line: Option<&str>) -> bool {
     let setting = lines_without_comments(conf).rev().find_map(|line| {
         let (key, value) = line.split_once('=')?;

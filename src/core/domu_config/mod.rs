@@ -1,6 +1,7 @@
-//! What a domU's config file defines, as its toolstack reads it.
+//! What a domU's config file defines, as its toolstack reads it, and which files count as configs.
 //!
-//! [`disks`] tells which DRBD resources its disks use, and why they could not be started.
+//! * [`disks`] tells which DRBD resources its disks use, and why they could not be started.
+//! * [`settings`] makes two configs comparable.
 
 pub(crate) mod disks;
 pub(crate) mod settings;
@@ -9,11 +10,11 @@ pub use crate::core::domu_config::disks::{DrbdUse, resolve_resource};
 pub(crate) use crate::core::domu_config::disks::{
     by_res_directory_error, find_unusable_resource, is_drbd_device,
 };
-use crate::core::needs::Needs;
-use serde::{Deserialize, Serialize};
 
 use crate::core::domu_config::settings::Settings;
+use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
+use serde::{Deserialize, Serialize};
 
 /// The configs of the domUs that are started at boot.
 pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
@@ -24,10 +25,11 @@ pub(crate) const CONFIG_COPIES_FOLDER: &str = "/var/lib/xen-migrate/configs";
 /// A domU's config, as its toolstack has parsed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuConfig {
-    /// The domU's name. It may be invalid.
+    /// The domU's name. It is not checked, and need not be a valid `DomuName`.
     pub name: String,
     /// The disks, in the order of the file.
     pub disks: Vec<DomainDisk>,
+    /// What the config means, key by key, to compare it with another.
     pub settings: Settings,
     /// The bridges of the network cards. Only `xl` reports them.
     pub bridges: Vec<String>,

@@ -6,7 +6,11 @@
 //! * It is *unanswered* if it was asked and has sent no inventory, for whatever reason.
 //! * It is *silent* if nothing at all came back. It may be only cut off, so the hosts that have
 //!   answered can be asked as witnesses whether they reach it.
-//! * It *may be dead* if neither DRBD nor a witness reaches it either.
+//! * It *may be dead* if it is silent or its name is mistyped, and neither DRBD nor a witness
+//!   reaches it.
+//!
+//! A host may be asked under another name than its own, so a name from elsewhere is compared with
+//! `same_host`. `==` is only for the name that a host gives itself in its inventory.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::Replica;
@@ -24,8 +28,9 @@ pub struct Fleet {
     pub here: Inventory,
     /// The hosts that were asked.
     pub others: Vec<HostAnswer>,
-    /// Hosts that only other hosts know, that nothing here depends on, and that gave no answer.
-    /// They need not accept the key of this host, so they count as not asked.
+    /// Hosts that were asked only because another host has named them, and that gave no answer.
+    /// Nothing here depends on them, and they may never have been given this host's key. So they
+    /// count as not asked. `fleet/ask.rs` sets them apart.
     pub unrelated_hosts: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
     pub probe_results: Vec<ProbeResult>,
@@ -58,7 +63,7 @@ pub enum NoAnswerKind {
     /// The host's name has no address.
     NoAddress,
     /// The host's name has no address, and is similar to that of a known host. There is probably no
-    /// such host, so it neither is silent nor may have responded.
+    /// such host, so this counts neither as silence nor as a sign of life.
     Mistyped,
     /// Something has responded: it refused the login, gave an error, or is another host.
     Responded,
@@ -274,9 +279,9 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
             }
         }
     }
-    // The hosts of drbd.conf whose role the kernel does not show, as when the resource is down.
+    // The peers that drbd.conf names and whose role is unknown, as when the resource is down.
     // One without a host name cannot be asked.
-    for (_, host) in &inventory.peers_with_unknown_role {
+    for (_resource, host) in &inventory.peers_with_unknown_role {
         if let Some(Ok(host)) = host.as_deref().map(str::parse) {
             add_host(&mut hosts, &host);
         }

@@ -36,8 +36,9 @@ const TIMER_PATH: &str = "/run/xen-migrate/sync-timer";
 const FAILURE_PATH: &str = "/run/xen-migrate/sync-failure";
 
 /// Within so many seconds of its last run, the timer counts as running.
-const TIMER_RUNS_WITHIN: u64 = 10 * 60;
+const TIMER_RUNS_WITHIN_SECONDS: u64 = 10 * 60;
 
+/// Reads a JSON file. `None` if it is missing or damaged.
 fn read<T: DeserializeOwned>(system: &dyn System, path: &str) -> Option<T> {
     let bytes = system.read(Path::new(path)).ok()?;
     serde_json::from_str(&String::from_utf8_lossy(&bytes)).ok()
@@ -102,7 +103,8 @@ pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
 
 pub(crate) fn is_timer_running(system: &dyn System) -> bool {
     let now = Moment::from(system.now());
-    read(system, TIMER_PATH).is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN)
+    read(system, TIMER_PATH)
+        .is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN_SECONDS)
 }
 
 /// The lock for the received lists. No peer is asked while it is held.
@@ -165,10 +167,11 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
 }
 
 /// Marks a domU as removed in the received lists, and removes the texts of its config. Its records
-/// stay, as they do when the sender removes a domU (`core/standby/accept.rs`).
+/// stay, as they do when the sender removes a domU, so that a failover can tell a removed domU from
+/// one that was never listed.
 pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    // The standbys forget the domU too, and so change their copy of this host's list. The record of
-    // what was delivered to them is then wrong, and is dropped.
+    // `xen-migrate forget` runs this on the standbys too, which changes their copy of this host's
+    // list. The record of what was delivered to them is then wrong, and is dropped.
     if read_own(system).list.current_record(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;
     }

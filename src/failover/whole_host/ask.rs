@@ -1,0 +1,68 @@
+//! Asks all hosts for their domUs, and makes sure that the dead ones show no sign of life.
+//!
+//! A host *may be dead* if nothing comes back from it, and neither DRBD nor another host shows that
+//! it is up ([`Fleet::may_be_dead`]).
+
+use crate::core::exit::CommandResult;
+use crate::core::failover::check_host_is_down;
+use crate::core::fleet::Fleet;
+use crate::core::inventory::InventoryScope;
+use crate::core::names::HostName;
+use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::migration::session;
+use crate::msg;
+use std::slice;
+
+/// Asks all hosts, and refuses if a dead one shows a sign of life.
+pub(crate) fn ask_fleet_about_dead_hosts(
+    context: Context<'_>,
+    dead: &[HostName],
+) -> CommandResult<Fleet> {
+    ask_fleet_with_host_state(context, session::host_state(context)?, dead)
+}
+
+/// Like `ask_fleet_about_dead_hosts`, with the state of this host already read.
+pub(super) fn ask_fleet_with_host_state(
+    context: Context<'_>,
+    host_state: HostState,
+    dead: &[HostName],
+) -> CommandResult<Fleet> {
+    let (all_domus, asker) = (InventoryScope::default(), None);
+    let mut here = own_inventory::of(context, host_state.clone(), &all_domus, asker)?;
+    // A domU whose start the gate would refuse must not be offered as one that can start here.
+    own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
+    // No domU is named, so the request is about all. The hosts are contacted even without a
+    // migration key, because a refused login is a sign of life too.
+    let request = FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway);
+    let mut fleet = fleet::ask(context.system, here, &request, dead);
+    // An unknown name is an error only for the first host, which in `failover ALL` is that of
+    // `--host`. `select_orphans` warns of the others.
+    if let Some(host) = dead.first() {
+        fleet::check_host_name(&fleet, host)?;
+    }
+    // A host that seems dead from here may only be cut off, so the other hosts try to reach it.
+    let mut maybe_dead = dead.to_vec();
+    maybe_dead.retain(|host| fleet.may_be_dead(host));
+    fleet::ask_witnesses(context.system, &mut fleet, &maybe_dead);
+    for host in dead {
+        check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
+    }
+    Ok(fleet)
+}
+
+/// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
+pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
+    for host in hosts {
+        let asked = ask_fleet_about_dead_hosts(context, slice::from_ref(host));
+        if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
+            context.warn(msg!(
+                "{} has responded, so it does not count as dead.",
+                host
+            ));
+            return false;
+        }
+    }
+    true
+}
