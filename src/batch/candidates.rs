@@ -38,21 +38,22 @@ pub(super) struct DelayedMigration {
 }
 
 impl Candidates {
-    /// Plans the migrations, without the destinations that were `tried` before.
-    pub(super) fn plan(&self, tried: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
-        let mut plan = self.planner.plan_without(tried);
+    /// Plans the migrations, without the `excluded` pairs of a domU and its target.
+    pub(super) fn plan(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
+        let mut plan = self.planner.plan_without(excluded);
         plan.blocked_domus.extend(self.no_route.iter().cloned());
         plan
     }
 
-    /// Removes the migrations that cannot end before the deadline from the plan, as long as any
-    /// that can is still to come, now or after a delay. `given_up` has the migrations that are not
-    /// tried again.
+    /// Lets the migrations that can end before the deadline go first: as long as any of them is
+    /// still to come, now or after a delay, the others are removed from the plan. `given_up` has
+    /// the migrations that are not tried again.
     pub(super) fn postpone_too_slow(
         &self,
         plan: &mut BatchPlan,
         given_up: &BTreeSet<(DomuName, HostName)>,
     ) {
+        // `plan` may have only first attempts, but a second attempt is still to come as well.
         let possible = self.plan(given_up).moves;
         let has_timely_move = possible
             .iter()

@@ -25,7 +25,7 @@ pub(super) fn snapshot_or_objection(
     Err(match peers.state(host) {
         PeerState::NoKey => precheck::no_key_objection(host),
         PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
-        // There is no error that would say more.
+        // These states have no error with a reason, so the objection stays general.
         PeerState::NotAsked
         | PeerState::Skipped
         | PeerState::Answered
@@ -45,21 +45,21 @@ pub(super) fn hosts_declared_dead(peers: &Peers, declared_here: &[DeadHost]) -> 
     declared.map(|dead| dead.host.clone()).collect()
 }
 
-/// Whether the objections to migrating the domU of `source` to the host of `choice` may all go away
+/// Whether the objections to migrating the domU of `source` to the host of `option` may all go away
 /// by themselves. No answer is expected from a silent host that is among the `dead`.
 pub(super) fn is_worth_waiting(
     peers: &Peers,
     dead: &[HostName],
     source: &DomuSnapshot,
-    choice: &TargetOption,
+    option: &TargetOption,
 ) -> bool {
-    if let Some(target) = peers.snapshot(&choice.host, &source.domu) {
-        let mut objections = choice.objections.iter();
+    if let Some(target) = peers.snapshot(&option.host, &source.domu) {
+        let mut objections = option.objections.iter();
         return objections.all(|objection| obstacle::is_temporary(objection, source, target));
     }
     // The host has sent no snapshot, so the question is whether it may still send one.
-    match peers.state(&choice.host) {
-        PeerState::Silent(_) if has_host(dead, &choice.host) => false,
+    match peers.state(&option.host) {
+        PeerState::Silent(_) if has_host(dead, &option.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {
             // A slow sshd shows that the host is up and only busy, which may pass as well.
             let is_busy = error.fault == PeerFault::Unreachable(ssh::SshFailure::SlowSshd);

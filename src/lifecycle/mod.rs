@@ -12,7 +12,7 @@ pub(crate) mod stop;
 
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{DomuOnHost, Fleet};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
@@ -22,6 +22,9 @@ use crate::migration::session;
 use crate::peer::RemoteHost;
 use crate::system::{LockError, LockGuard};
 use crate::{fleet, msg};
+
+/// No other host has named resources of the domU, so a snapshot has only those found here.
+const NO_RESOURCES_FROM_PEER: &[ResourceName] = &[];
 
 /// A domU on this host, which no other command can change.
 struct LockedDomu {
@@ -54,7 +57,12 @@ impl LockedDomu {
             }
         };
         let host_state = session::host_state(context)?;
-        let mut here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+        let mut here = host_state.snapshot(
+            context.system,
+            domu,
+            NO_RESOURCES_FROM_PEER,
+            SnapshotPurpose::General,
+        )?;
         // The holder of the lock is this process.
         here.locked_by = None;
         if let Some(failure) = session::failure_if_being_received(&here) {
@@ -86,11 +94,16 @@ impl LockedDomu {
     }
 }
 
-/// Inspects the domU on this host again, after a change. The caller holds the lock, so the purpose
-/// is `Sending`, which does not report the holder of the lock.
+/// Inspects the domU on this host again, after a change. Nothing is sent, but the purpose
+/// `Sending` fits: it does not report the holder of the lock, which is the caller.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
-    Ok(host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending)?)
+    Ok(host_state.snapshot(
+        context.system,
+        domu,
+        NO_RESOURCES_FROM_PEER,
+        SnapshotPurpose::Sending,
+    )?)
 }
 
 /// The connection to a host that has answered.
@@ -98,7 +111,7 @@ fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> Remot
     RemoteHost::new(context.system, &fleet.here.host, fleet.address_of(host))
 }
 
-/// Refuses while a process works on the domU on the host that `on_host` describes.
+/// Refuses while a process holds a lock of the domU on that host.
 fn refuse_if_busy(on_host: &DomuOnHost<'_>) -> Result<(), Failure> {
     if let Some(snapshot) = on_host.snapshot
         && let Some(holder) = snapshot.lock_holder()

@@ -41,14 +41,9 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
             never_cancel: true,
             ..MigrateFlags::default()
         };
-        send::send(
-            context,
-            host_state.to_cache_with_drbd_conf(),
-            domu,
-            target,
-            &options,
-            &flags,
-        )
+        // drbd.conf has only just been read, so `send` need not read it again.
+        let already_read = host_state.to_cache_with_drbd_conf();
+        send::send(context, already_read, domu, target, &options, &flags)
     };
     let mut result = attempt();
     // The target refuses if it once died while it was sending the domU to this host. `recover` ends
@@ -60,6 +55,7 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
     if matches!(result, Ok(Exit::Done)) {
         return Ok(());
     }
+    // Something has gone wrong, but Pacemaker only has to know whether the domU has left.
     let entry = read_state_entry(context, domu)?.filter(|entry| entry.host.same_host(target));
     let state = entry.map(|entry| entry.state);
     // The domU is running on the target. `migrate_from` does the rest of the cleanup.
@@ -74,6 +70,7 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
     }
     match result {
         Err(why) => Err(why),
+        // `send` has printed what went wrong, and has only returned an exit code.
         Ok(_) => Err(failed(msg!("{} is still running here", domu))),
     }
 }
@@ -116,7 +113,8 @@ pub(super) fn migrate_from(
     parameters: &AgentParameters,
 ) -> CommandResult<()> {
     let domu = &parameters.domu;
-    if !monitor::monitor(context, parameters)? {
+    let runs_here = monitor::monitor(context, parameters)?;
+    if !runs_here {
         return Err(failed(msg!("{} is not running here", domu)));
     }
     if read_state_entry(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {

@@ -15,7 +15,7 @@ use crate::core::standby::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
-use crate::core::standby::volumes;
+use crate::core::standby::volumes::written_shared_volumes;
 use crate::core::storage::all_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
@@ -44,15 +44,7 @@ pub(super) fn build(
         .iter()
         .map(|config| (&config.domu, config))
         .collect();
-    // Consider every domU that was listed before, has a config, or has a domain.
-    let mut names: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
-    names.extend(configs.keys().map(|domu| (*domu).clone()));
-    names.extend(
-        host_state
-            .domains
-            .iter()
-            .filter_map(|domain| domu_of(&domain.name)),
-    );
+    let domus = domus_to_consider(host_state, previous, all_configs);
 
     let mut list = DomuList {
         is_kept_current: domu_lists::is_timer_running(system),
@@ -60,7 +52,7 @@ pub(super) fn build(
     };
     let mut texts = ConfigTexts::new();
     let received_lists = host_state.received_lists(system);
-    for domu in names {
+    for domu in domus {
         let before = previous.domus.get(&domu);
         let config = configs.get(&domu).copied();
         let path = config.map(|config| config.path.as_str());
@@ -69,8 +61,7 @@ pub(super) fn build(
             entry: own_table_entry(host_state, &domu),
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
-            volumes: disks_of_domain(system, host_state, &domu)
-                .map(volumes::written_shared_volumes),
+            volumes: disks_of_domain(system, host_state, &domu).map(written_shared_volumes),
             other_lists: InOtherLists::of(received_lists, &domu),
         };
         if let Some(mut listed) = derive_record(before, &facts) {
@@ -79,6 +70,19 @@ pub(super) fn build(
         }
     }
     Ok((list, texts))
+}
+
+/// Every domU that was listed before, has a config, or has a domain.
+fn domus_to_consider(
+    host_state: &HostState,
+    previous: &DomuList,
+    all_configs: &[ConfigSummary],
+) -> BTreeSet<DomuName> {
+    let mut domus: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
+    domus.extend(all_configs.iter().map(|config| config.domu.clone()));
+    let domains = host_state.domains.iter();
+    domus.extend(domains.filter_map(|domain| domu_of(&domain.name)));
+    domus
 }
 
 /// The home for which this host keeps the domU, as a visitor or after a takeover. `None` if it is
@@ -95,17 +99,17 @@ fn other_home(
     }
 }
 
-/// The domU's entry in the table, if it makes this host its home. An entry that names this host was
-/// copied from the real home. A missing or empty table may be an accident, and counts as
-/// unreadable.
+/// The domU's entry in the table, if it makes this host its home.
 fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
     let table = &host_state.table;
     match table.entry(domu) {
+        // The entry has this host among its targets, so it was copied from the real home.
         Some(entry) if !entry.makes_home(&host_state.host) => FileLookup::Missing,
         Some(entry) => FileLookup::Found(ListedEntry {
             hosts: entry.hosts.clone(),
             options: entry.options.clone(),
         }),
+        // A missing or empty table may be an accident, so it does not prove a removal either.
         None if table.is_missing_or_empty() || table.faulty_line(domu).is_some() => {
             FileLookup::Unreadable
         }
@@ -115,62 +119,68 @@ fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<Listed
 
 /// Finds the config file of a domU, and adds its text to `texts`. `before` is its previous record.
 ///
-/// `accepted` is the first of the domU's files that the toolstack accepts. While the right file has
-/// an error, that can be another file, which must not be listed in its place. So the result is then
-/// `Unreadable`.
+/// A domU can have several files, and `valid` is the first of them that the toolstack accepts. That
+/// is not always the one to list. Say that an edit has broken web's file in the boot folder, and
+/// web has another file elsewhere. `valid` is then that other file, which must not reach the
+/// standbys in place of the broken one. So the result is `Unreadable`.
 fn config_file(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
-    accepted: Option<&ConfigSummary>,
+    valid: Option<&ConfigSummary>,
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
 ) -> FileLookup<FoundConfigFile> {
-    // Unlike `accepted`, this can be a file with an error.
-    let (observed, _disks) = host_state.find_config(system, domu);
-    let has_error = observed
+    // This search also finds a broken file, if it is named after the domU.
+    let (found, _disks) = host_state.find_config(system, domu);
+    if found
         .as_ref()
-        .is_some_and(|observed| observed.read_error.is_some());
-    if has_error
-        || before.is_some_and(|listed| has_broken_boot_file(system, host_state, listed, accepted))
+        .is_some_and(|found| found.read_error.is_some())
     {
         return FileLookup::Unreadable;
     }
-    let (Some(observed), Some(config)) = (observed, accepted) else {
+    // A broken file with another name does not show which domU it was for. The previous record
+    // still has that name.
+    if before.is_some_and(|before| is_listed_boot_file_broken(system, host_state, before, valid)) {
+        return FileLookup::Unreadable;
+    }
+    let (Some(found), Some(valid)) = (found, valid) else {
         return FileLookup::Missing;
     };
-    let text = ConfigText::open(system, &config.path).ok();
-    // It may have been edited since the toolstack read it.
-    let Some(text) = text.filter(|text| text.digest() == observed.digest) else {
+    let Ok(text) = ConfigText::open(system, &valid.path) else {
         return FileLookup::Unreadable;
     };
-    texts.insert(observed.digest.clone(), hex(&text.bytes));
+    // The file may have been edited since the toolstack read it.
+    if text.digest() != found.digest {
+        return FileLookup::Unreadable;
+    }
+    // The text is sent in hex, so that it can have any bytes.
+    texts.insert(found.digest.clone(), hex(&text.bytes));
     FileLookup::Found(FoundConfigFile {
-        digest: observed.digest,
-        resources: config.all_resources().cloned().collect(),
-        is_copy: config.path.starts_with(CONFIG_COPIES_FOLDER),
-        is_in_boot_folder: config.is_for_boot(),
+        digest: found.digest,
+        resources: valid.all_resources().cloned().collect(),
+        is_copy: valid.path.starts_with(CONFIG_COPIES_FOLDER),
+        is_in_boot_folder: valid.is_for_boot(),
     })
 }
 
-/// Whether the file from which the domU started at boot is still there, and defines no domU at all.
-/// Only the previous record still tells whose file that is.
-fn has_broken_boot_file(
+/// Whether the boot folder has the file that the record `before` names, and the toolstack does not
+/// accept it as the config of any domU. `valid` is as for [`config_file`].
+fn is_listed_boot_file_broken(
     system: &dyn System,
     host_state: &HostState,
     before: &ListedDomu,
-    accepted: Option<&ConfigSummary>,
+    valid: Option<&ConfigSummary>,
 ) -> bool {
     let path = format!("{}/{}", autostart_files::FOLDER, before.config_file_name);
-    // The file of a removed domU no longer matters, and one that is accepted is not broken.
-    if before.is_removed || accepted.is_some_and(|config| config.path == path) {
+    // The file of a removed domU no longer matters, and the valid one is not broken.
+    if before.is_removed || valid.is_some_and(|valid| valid.path == path) {
         return false;
     }
-    let mut accepted_files = host_state
-        .all_configs(system)
-        .iter()
-        .flat_map(ConfigSummary::files);
-    system.read(Path::new(&path)).is_ok() && !accepted_files.any(|file| *file == path)
+    // It may also be a further file of this domU, or define another domU by now.
+    let all_configs = host_state.all_configs(system);
+    let mut all_valid_files = all_configs.iter().flat_map(ConfigSummary::files);
+    system.read(Path::new(&path)).is_ok() && !all_valid_files.any(|file| *file == path)
 }
 
 /// Where the domU is, as far as this host can tell alone.

@@ -46,7 +46,7 @@ impl Signals {
         let mut registered = Vec::new();
         for (signal, flag) in [(SIGINT, &stop), (SIGTERM, &stop), (SIGHUP, &reload)] {
             // The flag is registered first, so it is set before the wait ends. Registering fails
-            // only for signals that cannot be caught.
+            // only for signals that cannot be caught, so `extend` keeps the id and drops any error.
             registered.extend(flag::register(signal, Arc::clone(flag)));
             if let Some(sender) = sender.as_ref().and_then(|sender| sender.try_clone().ok()) {
                 registered.extend(low_level::pipe::register(signal, sender));
@@ -70,7 +70,8 @@ impl Signals {
         self.reload.swap(false, Ordering::SeqCst)
     }
 
-    /// Whether SIGHUP was received, and would have ended a program that does not catch it.
+    /// Whether SIGHUP was received, and would have ended a program that does not catch it. This is
+    /// for a command to which it means a closed terminal, and not a request to reload.
     pub(crate) fn is_hung_up(&self) -> bool {
         !self.is_nohup && self.reload.load(Ordering::SeqCst)
     }
@@ -81,7 +82,8 @@ impl Signals {
     }
 
     /// Waits until one of `fds` can be read or is closed, a signal arrives, or the time is over.
-    /// Callers must check the flags first: an earlier signal does not always end the wait.
+    /// Callers must check the flags first. An earlier signal may not end this wait, because another
+    /// wait may have discarded its byte already.
     pub(crate) fn wait_for<'a>(
         &'a self,
         fds: impl Iterator<Item = BorrowedFd<'a>>,
@@ -102,6 +104,7 @@ impl Signals {
         }
     }
 
+    /// Waits until a signal arrives, or the time is over.
     pub(crate) fn wait(&self, time: Duration) {
         self.wait_for(iter::empty(), time);
     }

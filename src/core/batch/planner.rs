@@ -79,7 +79,8 @@ impl Planner {
         }
         // `--ignore memory` in the table is for this domU alone, which then needs none. On the
         // command line it is for all domUs: see `note_free_memory`.
-        let ignored_by_table = precheck::ignored_checks(source, Some(target), &[]);
+        let from_command_line: &[Check] = &[];
+        let ignored_by_table = precheck::ignored_checks(source, Some(target), from_command_line);
         let needed_mib = if ignored_by_table.contains(&Check::Memory) {
             0
         } else {
@@ -137,7 +138,7 @@ impl Planner {
         Ok(())
     }
 
-    /// Adds a domU behind the others, unless it cannot migrate beside them.
+    /// Adds a domU that gets only the memory that the others leave, unless it cannot migrate then.
     pub(crate) fn add_if_it_fits(
         &mut self,
         source: &DomuSnapshot,
@@ -155,7 +156,8 @@ impl Planner {
         Ok(())
     }
 
-    /// Counts the memory of a domU as free on its host, which it will leave.
+    /// Counts the memory of a domU as free on its host, which it will leave. Call this after all
+    /// targets were checked: it only adds to free memory that is noted already.
     pub(crate) fn count_memory_as_freed(&mut self, source: &DomuSnapshot) {
         let index = self.index_of(&source.host);
         if let Some(free) = &mut self.targets[index].free_mib {
@@ -204,8 +206,9 @@ impl Planner {
     fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored_checks.contains(&Check::Memory) {
-            let free = self.targets[index].free_mib.get_or_insert(u64::MAX);
-            *free = target.memory_available().min(*free);
+            let available = target.memory_available();
+            let free = self.targets[index].free_mib.get_or_insert(available);
+            *free = available.min(*free);
         }
         index
     }
@@ -227,6 +230,7 @@ impl Planner {
     }
 }
 
+/// The request to place the domU of `source` on one of these hosts, with normal priority.
 fn request(source: &DomuSnapshot, target_options: Vec<TargetOption>) -> PlacementRequest {
     PlacementRequest {
         domu: source.domu.clone(),

@@ -52,38 +52,39 @@ impl ResourceSnapshot {
     /// crash.
     ///
     /// Fencing towards a third host that is not connected would refuse the promotion, so a
-    /// Secondary turns it off for that connection. That holds only for `resource-only`. With
-    /// `resource-and-stonith`, the migration is refused until that host has been outdated.
+    /// Secondary turns `resource-only` off for that connection. It never turns off
+    /// `resource-and-stonith`: with that, the migration is refused until the host is Outdated.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner_in_file = self.configured.peer_on(partner);
+        // If drbd.conf does not name the partner, any connection may lead to it.
+        let leads_to_third = |name: &str| {
+            partner_in_file.is_some_and(|partner| partner.name.as_deref() != Some(name))
+        };
         self.option_changes(|connection, current| {
-            let is_third = match (connection, partner_in_file) {
-                (Some(name), Some(partner)) => partner.name.as_deref() != Some(name),
-                // The options of the whole resource are those towards the partner too.
-                (None, _) => false,
-                // drbd.conf does not name the partner, so any connection may lead to it.
-                (Some(_), None) => false,
-            };
             let mut wanted = current.clone();
-            if !is_third {
-                wanted.two_primaries = true;
-                if !current.fencing.prevents_lone_promotion() {
-                    wanted.fencing = Fencing::ResourceOnly;
-                }
-            } else if current.fencing == Fencing::ResourceOnly
-                && self.replica.role == Role::Secondary
-                && self.is_disconnected(connection)
+            if let Some(name) = connection
+                && leads_to_third(name)
             {
-                wanted.fencing = Fencing::DontCare;
+                if current.fencing == Fencing::ResourceOnly
+                    && self.replica.role == Role::Secondary
+                    && self.is_disconnected(name)
+                {
+                    wanted.fencing = Fencing::DontCare;
+                }
+                return wanted;
+            }
+            // These are the options towards the partner, or those of the whole resource.
+            wanted.two_primaries = true;
+            if !current.fencing.prevents_lone_promotion() {
+                wanted.fencing = Fencing::ResourceOnly;
             }
             wanted
         })
     }
 
-    fn is_disconnected(&self, connection: Option<&str>) -> bool {
+    fn is_disconnected(&self, connection: &str) -> bool {
         let mut peers = self.replica.peers.iter();
-        peers
-            .any(|peer| Some(&*peer.name) == connection && peer.connection != Connection::Connected)
+        peers.any(|peer| peer.name == connection && peer.connection != Connection::Connected)
     }
 
     /// The changes that lead to the wanted options. `wanted` is called with the name of each
@@ -109,7 +110,8 @@ impl ResourceSnapshot {
                 .map(|(name, current)| change(Some(name), current))
                 .collect()
         };
-        if self.has_lost_its_fencing() {
+        // Without a disk, DRBD 8 cannot set `fencing`, so it is left as it is.
+        if self.is_drbd_8_without_disk() {
             for change in &mut changes {
                 change.wanted.fencing = change.current.fencing.clone();
             }
@@ -121,7 +123,7 @@ impl ResourceSnapshot {
     /// Whether this is a replica of DRBD 8 without a disk. In DRBD 8 `fencing` is an option of the
     /// disk, and can be neither read nor set without one. It is not needed then: such a host cannot
     /// be promoted without its peer.
-    fn has_lost_its_fencing(&self) -> bool {
+    fn is_drbd_8_without_disk(&self) -> bool {
         let replica = &self.replica;
         // Only DRBD 9 has names for its peers.
         let is_drbd_8 = !replica.peers.iter().any(Peer::is_named);

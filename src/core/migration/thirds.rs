@@ -1,19 +1,19 @@
-//! A migration between two hosts while a third replica or a tiebreaker is absent (DRBD 9).
+//! A migration between two hosts while a third replica or a tiebreaker cannot be reached (DRBD 9).
 //!
-//! The domU runs on the source, so moving it starts no second instance, whatever the absent host
-//! does. Two things are in the way all the same:
+//! The **partner** of a host is the other end of the migration. A host has **lost** a third host if
+//! its DRBD tries in vain to reach it. A link that is StandAlone does not try, and so is not lost.
 //!
-//! * Fencing towards the absent host would refuse the target's promotion. So the target lifts it.
-//! * If that host came back while two are Primary, it would go StandAlone and stay so. So both ends
-//!   disconnect from it for the time of the migration, and reconnect afterwards.
+//! Say that web migrates from alpha to beta, and both have lost gamma. web runs on alpha, so moving
+//! it starts no second instance, whatever gamma does. Two things are in the way all the same:
 //!
-//! In a cold move there is a moment in which no host is Primary. A third host that connected then
-//! could start the domU, be cut off again, and look as before. So both hosts disconnect from it
-//! while the guest still runs. As long as they are StandAlone it has not met them since, and cannot
-//! have started the domU.
+//! * Fencing towards gamma would refuse beta's promotion. So beta lifts it.
+//! * If gamma came back while two are Primary, it would go StandAlone and stay so. So alpha and
+//!   beta disconnect from it for the time of the migration, and reconnect afterwards.
 //!
-//! The **partner** of a host is the other end of the migration. A third host is **lost** to a host
-//! whose DRBD tries in vain to reach it. It is **absent** if both ends have lost it.
+//! In a cold move there is a moment in which no host is Primary. gamma could connect just then,
+//! start web, and be cut off again. alpha and beta would show it as lost, exactly as before. So
+//! both disconnect from it while the guest still runs. As long as they are StandAlone, gamma has
+//! not been connected since, and cannot have started web.
 
 use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
@@ -55,8 +55,8 @@ impl ResourceSnapshot {
         thirds
     }
 
-    /// Changes this snapshot to what it will be once the third hosts that it has lost are
-    /// disconnected.
+    /// Marks the lost third hosts as StandAlone in this snapshot, to foresee the state after they
+    /// were disconnected.
     pub(crate) fn disconnect_lost_thirds(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
         let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
@@ -67,9 +67,8 @@ impl ResourceSnapshot {
         }
     }
 
-    /// Whether a migration may go on without this peer. The connection needs options of its own, so
-    /// that its fencing can be lifted. With `resource-and-stonith`, or a policy that is not known,
-    /// the peer must be Outdated already.
+    /// Whether this replica can be promoted for a migration while `peer` is lost. That takes a
+    /// connection with options of its own, so that fencing can be lifted for it alone.
     fn can_go_without(&self, peer: &Peer) -> bool {
         let is_outdated = peer
             .volumes
@@ -78,6 +77,7 @@ impl ResourceSnapshot {
         let options = self.connections.get(&peer.name);
         options.is_some_and(|options| match options.fencing {
             Fencing::DontCare | Fencing::ResourceOnly => true,
+            // A migration does not lift these, so the peer must be Outdated already.
             Fencing::Stonith | Fencing::Other(_) => is_outdated,
         })
     }
@@ -92,8 +92,9 @@ impl ResourceSnapshot {
     }
 }
 
-/// A resource on the source and on the target, without the third hosts that both have lost. If
-/// only one end has lost a host, just a link is broken, so it stays.
+/// A resource on the source and on the target, as if it did not have the third hosts that the
+/// migration can go without. Both ends must have lost such a host: if only one has, just a link is
+/// broken.
 ///
 /// `None` if the target lacks the resource, or its version cannot migrate without third hosts.
 pub(crate) fn replicas_without_absent(
@@ -125,8 +126,7 @@ pub(crate) fn replicas_without_absent(
     Some((source_without, target_without))
 }
 
-/// The resources for which a cold move disconnects the third hosts: those of which every third host
-/// with a disk is absent. One that is connected could pass the data on to an absent one.
+/// The resources of the domU for which a cold move disconnects the third hosts.
 pub(crate) fn resources_to_disconnect(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -140,10 +140,26 @@ pub(crate) fn resources_to_disconnect(
     let in_use = resources_of(&source.disks);
     source.resources_where(|resource| {
         in_use.contains(&&resource.replica.resource)
-            && !resource.thirds_with_disks(&target.host).is_empty()
-            && replicas_without_absent(resource, &source.host, target)
-                .is_some_and(|(on_source, _)| on_source.thirds_with_disks(&target.host).is_empty())
+            && has_lost_all_thirds_with_disks(resource, &source.host, target)
     })
+}
+
+/// Whether the resource has third hosts with a disk, and the migration can go without all of them.
+///
+/// A cold move refuses if only some are lost. Disconnecting from those would not help, because a
+/// connected one could pass the data on to them.
+fn has_lost_all_thirds_with_disks(
+    on_source: &ResourceSnapshot,
+    source: &HostName,
+    target: &DomuSnapshot,
+) -> bool {
+    if on_source.thirds_with_disks(&target.host).is_empty() {
+        return false;
+    }
+    let Some((without_lost, _)) = replicas_without_absent(on_source, source, target) else {
+        return false;
+    };
+    without_lost.thirds_with_disks(&target.host).is_empty()
 }
 
 /// Whether the links are as a cold move leaves them when it disconnects the third hosts: `partner`
@@ -170,8 +186,8 @@ pub(crate) fn snapshot_without_lost(end: &DomuSnapshot, partner: &HostName) -> D
     end
 }
 
-/// Whether a migration that began in the state `before` has lost a peer that it needs: the target,
-/// or one without which the fencing of drbd.conf refuses the target's promotion.
+/// Whether a running migration to `to` has lost its connection to a peer that it needs. `before` is
+/// the source's resource when the migration began, and `now` is its present state.
 pub(crate) fn has_lost_needed_peer(
     before: &ResourceSnapshot,
     now: &Replica,
@@ -187,7 +203,8 @@ pub(crate) fn has_lost_needed_peer(
         .any(|peer| is_needed(before, peer, to))
 }
 
-/// Whether a migration to `to`, which began in the state `before`, needs this peer.
+/// Whether a migration to `to`, which began in the state `before`, needs this peer. It needs the
+/// target, and each third host without which fencing would refuse the target's promotion.
 fn is_needed(before: &ResourceSnapshot, peer: &Peer, to: &HostName) -> bool {
     let thirds = before.links_to_thirds(to);
     let is_its_link = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
@@ -195,7 +212,7 @@ fn is_needed(before: &ResourceSnapshot, peer: &Peer, to: &HostName) -> bool {
         // It is not known to be a third host, so it counts as the target.
         return true;
     };
-    // The migration has begun without it.
+    // If it was not connected at the beginning either, the migration was prepared for that.
     if !third.is_connected() {
         return false;
     }

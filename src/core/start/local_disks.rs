@@ -24,11 +24,11 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         return None;
     }
     let domu = facts.domu;
-    let what = disk.why_local();
+    let why_local = disk.why_local();
     match facts.cause {
         // These starts are refused if the domU's home is, or may be, another host.
         StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {
-            objection_away_from_home(facts, what)
+            objection_away_from_home(facts, why_local)
         }
         // With `--ignore disks` in its entry, the operator has said that the hosts share the disk.
         StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => None,
@@ -36,23 +36,20 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         StartCause::FailoverOfHost => {
             let advice =
                 OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
-            Some(Note::new(what, [advice]))
+            Some(Note::new(why_local, [advice]))
         }
-        // A person or Pacemaker has chosen this host for the domU. A cold move has already examined
-        // its disks, in the check `disks` before the migration.
-        StartCause::Cluster
-        | StartCause::ClusterWithOutdatedPeers
-        | StartCause::Hotplug
-        | StartCause::Failover
-        | StartCause::Fenced
-        | StartCause::ColdArrival
-        | StartCause::ColdRollback => None,
+        // Pacemaker has chosen this host for the domU.
+        StartCause::Cluster | StartCause::ClusterWithOutdatedPeers | StartCause::Fenced => None,
+        // A person has chosen it.
+        StartCause::Hotplug | StartCause::Failover => None,
+        // A cold move has already examined the disks, in the check `disks` before the migration.
+        StartCause::ColdArrival | StartCause::ColdRollback => None,
     }
 }
 
-/// The objection if another host is the domU's home, or may be. `what` says which disk is outside
-/// DRBD.
-fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Note> {
+/// The objection if another host is the domU's home, or may be. `why_local` says which disk is
+/// outside DRBD.
+fn objection_away_from_home(facts: &StartFacts<'_>, why_local: Message) -> Option<Note> {
     let domu = facts.domu;
     if let Some(home) = facts
         .answers
@@ -66,21 +63,21 @@ fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Not
             return None;
         }
         let start = OwnCommand::Start(domu).as_fix().on(&home.host);
-        let what = msg!("{}, and its home is {}", what, home.host);
+        let what = msg!("{}, and its home is {}", why_local, home.host);
         return Some(Note::new(what, [start]));
     }
     let add_entry = Advice::Do(msg!(
         "If its home is here, give it an entry in {}.",
         migrate_tab::PATH
     ));
-    // A host that has not answered may be the home, if it has a replica.
+    // A host that has not answered may be the home, if it shares a resource of the domU.
     if let Some(host) = facts
         .answers
         .unanswered_hosts
         .iter()
-        .find(|host| has_disks(facts, host))
+        .find(|host| is_host_of_any_resource(facts, host))
     {
-        let what = msg!("{}, and its home may be {}", what, host);
+        let what = msg!("{}, and its home may be {}", why_local, host);
         return Some(Note::new(what, [add_entry]));
     }
     // The gate decides once before the other hosts are asked, and again with their answers. The
@@ -91,7 +88,7 @@ fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Not
     match facts.placement.home {
         // The files show that the home is another host, with or without its name.
         Home::On(_) | Home::Unnamed => {
-            let what = msg!("{}, and this is not its home", what);
+            let what = msg!("{}, and this is not its home", why_local);
             Some(Note::new(what, [add_entry]))
         }
         Home::Here | Home::Unknown => None,
@@ -111,7 +108,7 @@ pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
 }
 
 /// Whether drbd.conf has this host for any of the domU's resources.
-fn has_disks(facts: &StartFacts<'_>, host: &HostName) -> bool {
+fn is_host_of_any_resource(facts: &StartFacts<'_>, host: &HostName) -> bool {
     all_resources_of(facts.disks)
         .into_iter()
         .filter_map(|name| facts.resource_config(name))

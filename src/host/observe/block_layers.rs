@@ -15,7 +15,8 @@ use std::path::Path;
 const BLOCK: &str = "/sys/class/block";
 
 /// How many layers are followed; real stacks have less than half as many. Without a limit, a loop
-/// device whose image was replaced could lead in a circle. `depth` counts the layers above one.
+/// device whose image was replaced could lead in a circle. The parameter `depth` of a function is
+/// the number of layers above the one that it builds.
 const MAX_DEPTH: usize = 16;
 
 /// An offset, and the bytes that are expected there.
@@ -36,7 +37,8 @@ const LVM_METADATA: u64 = 4096;
 /// Where the header of that area says at which offset in the area the current text begins.
 const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
-/// The layers below a path. What cannot be read further down ends in a layer that is not DRBD.
+/// The layers below a path. It is an error only if the path itself cannot be resolved. If something
+/// further down cannot be read, that branch of the tree just ends there.
 pub(super) fn layers_below(system: &dyn System, path: &str) -> io::Result<Layer> {
     layer_at_path(system, path, 0)
 }
@@ -59,8 +61,9 @@ pub(super) fn layers_below_without_blocking(
     layers_below(system, path)
 }
 
-/// The path of another volume in the volume group of `path`. `None` for an image: the files beside
-/// it tell nothing, because they may lie in a mount point on which nothing is mounted.
+/// The path of a volume that exists in the volume group of the missing disk `path`. `None` for an
+/// image: the files beside it tell nothing, because they may lie in a mount point on which nothing
+/// is mounted.
 pub(super) fn other_volume_in_group(system: &dyn System, path: &str) -> Option<String> {
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
@@ -76,6 +79,14 @@ pub(super) fn other_volume_in_group(system: &dyn System, path: &str) -> Option<S
     Some(format!("/dev/{folder}/{}", names.into_iter().min()?))
 }
 
+/// The volume group in the name of a mapping. In `/dev/mapper`, one hyphen ends the name of the
+/// group, and two stand for a hyphen in it. Such a pair becomes `/`, which no file name contains,
+/// so that it is not taken for the end. The result keeps that `/`.
+fn mapped_group(name: &str) -> Option<String> {
+    let name = name.replace("--", "/");
+    Some(name.split_once('-')?.0.to_string())
+}
+
 /// Whether the tools of a cluster file system are installed. Without them this host has none that
 /// could be mounted later.
 pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
@@ -83,13 +94,6 @@ pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
     tools
         .iter()
         .any(|tool| system.access(Path::new(tool)).is_ok())
-}
-
-/// The volume group in the name of a mapping. In `/dev/mapper`, one hyphen ends the name of the
-/// group, and two stand for a hyphen in it. The result has `/` for each such hyphen.
-fn mapped_group(name: &str) -> Option<String> {
-    let name = name.replace("--", "/");
-    Some(name.split_once('-')?.0.to_string())
 }
 
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
@@ -125,6 +129,7 @@ fn holders(system: &dyn System, minor: u32) -> Vec<String> {
 /// disk is read, because that is possible in any role. For a logical volume it must hold that
 /// volume's group, and for an image any cluster file system.
 pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> bool {
+    // It is no path if drbd.conf has `disk none`.
     if !lower.starts_with('/') {
         return false;
     }

@@ -1,0 +1,93 @@
+//! Finds the third hosts of a resource that can stand in for this host, so that the resource's user
+//! can rely on them instead.
+
+use super::answers::HostReaction;
+use super::dependent::WhyUnavailable;
+use super::{DependencyFacts, RemoteUse};
+use crate::core::fleet::{DrbdLink, links};
+
+/// The third hosts of a [`RemoteUse`], by whether its user can rely on them.
+#[derive(Default)]
+pub(super) struct ThirdHostsOfUse<'a> {
+    /// These can stand in for this host.
+    pub staying: Vec<&'a DrbdLink<'a>>,
+    /// These can stand in if they stay up. There is no migration key to ask them about that.
+    pub without_key: Vec<&'a DrbdLink<'a>>,
+    /// The names of those that cannot stand in, each with the reason.
+    pub unavailable: Vec<(String, WhyUnavailable)>,
+}
+
+impl DependencyFacts<'_> {
+    pub(super) fn third_hosts<'a>(&self, remote_use: &RemoteUse<'a>) -> ThirdHostsOfUse<'a> {
+        let mut thirds = ThirdHostsOfUse::default();
+        for &third in &remote_use.third_links {
+            if let Some(why) = self.why_unavailable(remote_use, third) {
+                thirds.unavailable.push((third.display_name(), why));
+            } else if self.reaction_of(third) == HostReaction::NoKey {
+                thirds.without_key.push(third);
+            } else {
+                thirds.staying.push(third);
+            }
+        }
+        thirds
+    }
+
+    /// Why the user of the resource cannot rely on that third host. `None` if nothing shows that.
+    fn why_unavailable(
+        &self,
+        remote_use: &RemoteUse<'_>,
+        third: &DrbdLink<'_>,
+    ) -> Option<WhyUnavailable> {
+        let is_tiebreaker = third.is_diskless;
+        // What matters is the user's own link to the third host. If no answer of the user shows
+        // that, the link from here is taken instead.
+        let link_from_user = self.link_from_user(remote_use, third);
+        let link = link_from_user.as_ref().unwrap_or(third);
+        if !link.is_connected() {
+            return Some(WhyUnavailable::NotConnected);
+        }
+        if !is_tiebreaker && !link.is_up_to_date() {
+            return Some(WhyUnavailable::NotUpToDate);
+        }
+        if let Some(inventory) = self.inventory_of(third)
+            && inventory.may_go_down
+        {
+            return Some(WhyUnavailable::MayGoDown(inventory.host.clone()));
+        }
+        // Without a word from the user, nothing confirms that it reaches the third host as this one
+        // does. So no third host stands in before the hosts were asked.
+        let user_reaction = self.reaction_of(remote_use.user_link);
+        if matches!(user_reaction, HostReaction::Silent | HostReaction::NotAsked) {
+            return Some(WhyUnavailable::NotConfirmed);
+        }
+        // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
+        if is_tiebreaker {
+            return None;
+        }
+        match self.reaction_of(third) {
+            // Even a host that refuses the login, or gives an error, may be half way through its
+            // shutdown.
+            HostReaction::Silent | HostReaction::NotAsked | HostReaction::Failed => {
+                Some(WhyUnavailable::NotConfirmed)
+            }
+            // This only makes the dependency less certain: see `ThirdHostsOfUse::without_key`.
+            HostReaction::NoKey => None,
+            // No answer says that it may go down.
+            HostReaction::Answered | HostReaction::NoDefiniteHost => None,
+        }
+    }
+
+    /// The user's own link to that third host, if its answer shows one.
+    fn link_from_user(
+        &self,
+        remote_use: &RemoteUse<'_>,
+        third: &DrbdLink<'_>,
+    ) -> Option<DrbdLink<'_>> {
+        let name = &remote_use.replica.resource;
+        let inventory = self.inventory_of(remote_use.user_link)?;
+        let mut resources = inventory.configured.iter();
+        let configured = resources.find(|configured| configured.resource == *name);
+        let mut links_of_user = links(inventory.replica(name)?, configured).into_iter();
+        links_of_user.find(|link| link.hosts == third.hosts)
+    }
+}

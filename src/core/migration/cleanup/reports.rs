@@ -1,0 +1,129 @@
+//! Reports what the steps of a cleanup cannot put right.
+//!
+//! Each such thing is added to `Settlement::pending`, and is printed as `Cleanup pending`. There
+//! are two kinds: what a later `recover` can finish, and what needs a person.
+
+use super::Cleanup;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::connect;
+use crate::core::message::Message;
+use crate::core::migration::outcome::Outcome;
+use crate::core::migration::split_brain::{
+    self, ResourceProblem, disconnected_third_problem, is_connected,
+};
+use crate::core::names::ResourceName;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::msg;
+
+impl Cleanup<'_> {
+    /// Reports something that a later `recover` can do. The migration stays in the state file.
+    pub(super) fn defer_to_recover(&mut self, what: Message) {
+        self.settlement.pending.push(what);
+        self.settlement.needs_later_recover = true;
+    }
+
+    /// Reports something that needs a person, with advice. This alone does not keep the migration
+    /// in the state file.
+    fn report(&mut self, problem: ResourceProblem) {
+        self.settlement.pending.push(problem.what);
+        self.settlement.advice.extend(problem.advice);
+    }
+
+    /// Reports a target that is still Primary. Without a migration key, that role is the only sign
+    /// that the target has kept its domain.
+    pub(super) fn report_primary_target(&mut self) {
+        let (to, tool) = (&self.migration.to, self.here.toolstack);
+        let is_primary_there = |resource: &&ResourceSnapshot| {
+            let links = resource.links_towards(to);
+            links
+                .iter()
+                .any(|link| link.is_connected() && link.is_primary())
+        };
+        let Some(resource) = self.here.replicas.iter().find(is_primary_there) else {
+            return;
+        };
+        let name = &resource.replica.resource;
+        self.report(ResourceProblem {
+            resource: name.clone(),
+            what: msg!("DRBD {} is still Primary on {}", name, to),
+            advice: vec![
+                Advice::See(format!("{tool} list")).on(to),
+                Advice::Do(msg!("If a paused domain stays there, destroy it.")),
+            ],
+        });
+    }
+
+    /// Reports a resource that stays StandAlone, with advice that is complete by itself.
+    pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
+        // This advice does not count on any earlier one to have destroyed a domain.
+        let mut hosts_with_destroyed_domains = Vec::new();
+        let split = split_brain::split_between_two(
+            resource,
+            self.here,
+            Some(there),
+            Some(self.migration),
+            &mut hosts_with_destroyed_domains,
+        );
+        self.report(split);
+    }
+
+    /// Reports the resources of this migration that are not connected again, with advice.
+    pub(super) fn report_disconnected(&mut self, there: &DomuSnapshot) {
+        for name in &self.migration.affected_resources {
+            // The link is down, or the resource is down on one of the hosts.
+            if !self.is_connected_to_peer(name) && !self.is_standalone_with_peer(name) {
+                self.defer_to_recover(not_connected(name));
+                let advice = self.how_to_reconnect(name, there);
+                self.settlement.advice.push(advice);
+            }
+            // The state file does not wait for a third host. One that is down connects by itself.
+            if let Some(problem) = disconnected_third_problem(name, self.here, there) {
+                self.report(problem);
+            }
+        }
+    }
+
+    /// The advice for a resource that is neither connected nor StandAlone: to bring it up on the
+    /// host where it is down, or else to repair the link.
+    fn how_to_reconnect(&self, name: &ResourceName, there: &DomuSnapshot) -> Advice {
+        for end in [self.here, there] {
+            let is_up = end.replica(name).is_some_and(|r| r.replica.is_up());
+            if !is_up {
+                let up = Advice::Fix(format!("drbdadm up {name}"));
+                let configured = self.here.replica(name).map(|resource| &resource.configured);
+                // `drbdadm up` also connects. Where that is unsafe, safer advice replaces it.
+                return connect::guard_adjust_advice(up, configured, None).on(&end.host);
+            }
+        }
+        Advice::Do(msg!("Restore the network link between the hosts."))
+    }
+
+    /// Reports the split brains of shared resources. If the domU has arrived, a lost connection is
+    /// reported even before DRBD calls it a split brain: the guest now writes to the other replica.
+    pub(super) fn report_shared_splits(&mut self) {
+        let splits = split_brain::shared_resource_problems(self.here, self.there);
+        let has_arrived = matches!(self.settlement.outcome, Outcome::Arrived(_));
+        for resource in &self.here.shared_replicas {
+            let name = &resource.replica.resource;
+            let is_reported = splits.iter().any(|split| split.resource == *name);
+            if has_arrived && !is_reported && !is_connected(resource, &self.migration.to) {
+                self.report(ResourceProblem {
+                    resource: name.clone(),
+                    what: msg!(
+                        "the shared resource {} has lost its connection, which may be a split brain",
+                        name
+                    ),
+                    advice: vec![OwnCommand::StatusOfFleet.as_see()],
+                });
+            }
+        }
+        for split in splits {
+            self.report(split);
+        }
+    }
+}
+
+pub(super) fn not_connected(name: &ResourceName) -> Message {
+    msg!("DRBD resource {} is not connected", name)
+}
