@@ -30,6 +30,7 @@ impl BatchRun<'_> {
     pub(crate) fn run_plan(&mut self, plan: &BatchPlan, progress: &mut BatchProgress<'_>) {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
+            // An earlier plan may have tried this domU. How that has ended no longer counts.
             progress.result.forget(&planned.domu);
             self.tried_migrations
                 .insert((planned.domu.clone(), planned.to.clone()));
@@ -60,7 +61,7 @@ impl BatchRun<'_> {
         note_migrations_not_begun(&mut progress.result, plan);
     }
 
-    /// Announces and runs a plan for domUs that an earlier one has left here.
+    /// Announces and runs a plan for the domUs that an earlier plan has not moved.
     pub(crate) fn run_further_plan(&mut self, plan: &BatchPlan, progress: &mut BatchProgress<'_>) {
         for planned in &plan.moves {
             self.context
@@ -91,7 +92,8 @@ impl BatchRun<'_> {
         let mut words = ["xen-migrate", request.verb(), domu, "--json"]
             .map(String::from)
             .to_vec();
-        // JSON is normally English. But unless it is passed on, its texts are shown to a person.
+        // The texts in JSON are normally English. But if this command was given no `--json` itself,
+        // it shows the worker's texts to a person.
         if context.events.is_none() && !context.console.language().is_english() {
             words.push("--french".to_string());
         }
@@ -120,8 +122,8 @@ impl BatchRun<'_> {
             // The domU has to leave, even if its pause is longer than the limit.
             words.push("--never-cancel".to_string());
         } else if request.empties_host() {
-            // This refuses a target that has just been emptied, and may reboot. Unlike a shutdown,
-            // `migrate ALL` can afford that.
+            // With this option, the worker refuses a target that has just been emptied, and may
+            // reboot. Unlike a shutdown, `migrate ALL` can afford that.
             words.push("--emptying".to_string());
         }
         if request.flags().cold {
@@ -175,8 +177,8 @@ impl Dispatcher<'_, '_, '_> {
         Some(words)
     }
 
-    /// Takes a line that a worker has printed.
-    fn on_line(&mut self, worker: usize, to: To, line: &str) {
+    /// Takes a line that a worker has printed, on its standard output or its standard error.
+    fn on_line(&mut self, worker: usize, stream: To, line: &str) {
         let (context, plan) = (self.batch.context, self.plan);
         let planned = &plan.moves[self.begun[worker]];
         match Event::parse_line(line) {
@@ -195,7 +197,7 @@ impl Dispatcher<'_, '_, '_> {
             }
             _ => {}
         }
-        self.progress.on_worker_line(planned, to, line);
+        self.progress.on_worker_line(planned, stream, line);
     }
 
     /// Takes note that a worker has ended, and drops the migrations that should not follow it.

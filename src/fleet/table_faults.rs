@@ -48,7 +48,8 @@ fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry)
     match migrate_options::check(host_state.toolstack, &entry.options) {
         Err(bad) => {
             let column = column_of_option(bad.word_index);
-            faults.push(Fault::new(entry.line, column, bad.text, ""));
+            let no_expected_text = "";
+            faults.push(Fault::new(entry.line, column, bad.text, no_expected_text));
         }
         Ok(checked) => {
             // The option `-C` of `xl migrate` names a config file.

@@ -53,7 +53,8 @@ impl<'a> OtherAddressProbes<'a> {
         OtherAddressProbes { running }
     }
 
-    /// Waits for the first address that responds. `None`: all are silent.
+    /// Waits for the first address whose probe does not show silence, and so counts as responding.
+    /// `None`: all are silent.
     pub(crate) fn responding_address(mut self, system: &dyn System) -> Option<String> {
         while !self.running.is_empty() {
             system.sleep_uninterrupted(Duration::from_millis(10));
@@ -82,8 +83,10 @@ impl Endpoint {
     }
 
     /// Whether a probe has shown that nothing comes back from here. A result that is not understood
-    /// does not count as silence. A timeout counts only for a name, which may just not have
-    /// resolved.
+    /// does not count as silence, because the host may be up.
+    ///
+    /// For a silent address, ssh gives up by itself and says so. If our time limit has to end it,
+    /// ssh has hung, and that shows nothing. For a name, it may just have waited for the resolver.
     fn is_silent(&self, result: &Result<Output, CallError>) -> bool {
         match result {
             Ok(output) => ssh::has_reached_nobody(&output.stderr),
@@ -104,26 +107,12 @@ fn other_endpoints(
 ) -> Vec<Endpoint> {
     let usual = ssh::route(system, host).unwrap_or_default();
     let usual_name = usual.host.clone().unwrap_or_else(|| host.to_string());
-    let without_config = SshRoute::default();
-    let mut routes = vec![usual.clone(), without_config];
-    for config in ROOT_CONFIGS {
-        routes.extend(ssh::route_in(system, config, host));
-    }
-    // Behind a jump host, an address may mean another machine than it does here.
-    routes.retain(|route| !route.is_proxied);
+    let routes = unproxied_routes(system, host, &usual);
     let ports = unique(routes.iter().map(SshRoute::port));
-
-    let mut names = vec![host.to_string()];
-    names.extend(routes.into_iter().filter_map(|route| route.host));
-    for (name, address) in in_drbd_conf {
-        if name.same_host(host) {
-            names.extend([name.to_string(), address.to_string()]);
-        }
-    }
 
     let mut targets = Vec::new();
     let mut tried_by_request = None;
-    for name in unique(names) {
+    for name in known_names(host, routes, in_drbd_conf) {
         let addresses = addresses_of(system, &name);
         // The request stands in for a probe only if its name has a single address. Of several
         // addresses, ssh reports only how the last one has failed.
@@ -154,6 +143,34 @@ fn other_endpoints(
         }
     }
     endpoints
+}
+
+/// The usual route, the one without any config, and those of root's own configs. A route through a
+/// jump host is left out: behind that, an address may mean another machine than it does here.
+fn unproxied_routes(system: &dyn System, host: &HostName, usual: &SshRoute) -> Vec<SshRoute> {
+    let without_config = SshRoute::default();
+    let mut routes = vec![usual.clone(), without_config];
+    for config in ROOT_CONFIGS {
+        routes.extend(ssh::route_in(system, config, host));
+    }
+    routes.retain(|route| !route.is_proxied);
+    routes
+}
+
+/// The host's own name, and the names and addresses that its routes and drbd.conf have for it.
+fn known_names(
+    host: &HostName,
+    routes: Vec<SshRoute>,
+    in_drbd_conf: &[(HostName, IpAddr)],
+) -> Vec<String> {
+    let mut names = vec![host.to_string()];
+    names.extend(routes.into_iter().filter_map(|route| route.host));
+    for (name, address) in in_drbd_conf {
+        if name.same_host(host) {
+            names.extend([name.to_string(), address.to_string()]);
+        }
+    }
+    unique(names)
 }
 
 /// The addresses of a name, or the name itself if the resolver does not tell.

@@ -20,9 +20,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The size of the largest file that is read. Configs, tables and `/proc` files have a few KiB.
 pub(crate) const MAX_FILE_SIZE: u64 = 8 * 1024 * 1024;
 
+const IS_LINK: &str =
+    "a symbolic link stands in its place, and is not followed: put a plain file there";
+const NOT_REGULAR: &str = "something that is no plain file stands in its place";
+
 /// Reads a whole file. Symbolic links are followed: `/etc/xen/drbd-auto/web.cfg` may be one. Only
 /// regular files are read, because a fifo could block and `/dev/zero` never ends. That does not
-/// apply to files of the kernel (`/proc`).
+/// apply with `is_kernel_file`, which the caller sets for files in `/proc`.
 pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
     // Without NONBLOCK, opening a fifo would wait for a writer.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
@@ -86,7 +90,8 @@ fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>
     }
 }
 
-/// The path without symbolic links, as seen from within `root`.
+/// The path without symbolic links. `root` is a folder that stands for `/`, as in tests. It is
+/// taken off the front of the result.
 pub(crate) fn resolve(path: &Path, root: Option<&Path>) -> io::Result<String> {
     let mut path = fs::canonicalize(path)?;
     if let Some(root) = root
@@ -201,6 +206,7 @@ impl FileInFolder {
         self.create(&self.name)
     }
 
+    /// Deletes the file, if it exists. It is an error if it is not a regular file.
     pub(crate) fn remove(&self) -> io::Result<()> {
         if self.stat()?.is_some() {
             rustix::fs::unlinkat(&self.folder, &self.name, AtFlags::empty())?;
@@ -268,10 +274,6 @@ fn temporary_name(name: &OsStr) -> OsString {
 fn is_program_folder(path: &Path) -> bool {
     ["/run", "/var"].iter().any(|top| path.starts_with(top))
 }
-
-const IS_LINK: &str =
-    "a symbolic link stands in its place, and is not followed: put a plain file there";
-const NOT_REGULAR: &str = "something that is no plain file stands in its place";
 
 /// The error for a file that this program refuses. Its kind `InvalidInput` tells it from the errors
 /// of the kernel.

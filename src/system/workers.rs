@@ -13,7 +13,8 @@ use std::io;
 use std::time::Duration;
 
 /// Is told of each event. At `SlotFree` it returns the arguments of the next worker, or `None` if
-/// none is to start now. Its answer to other events is ignored.
+/// none is to start now. So the handler alone limits how many run at once. Its answer to other
+/// events is ignored.
 type Handler<'a> = dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>> + 'a;
 
 /// One running worker.
@@ -63,7 +64,7 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
         }
         let count_before = workers.len();
         workers.retain_mut(|worker| worker.follow(real, handler));
-        // If a worker has ended, its slot is offered at once. Otherwise wait for news.
+        // If a worker has ended, ask for the next one at once. Otherwise wait for news.
         if workers.len() == count_before {
             let programs = workers.iter().map(|worker| &worker.program);
             running::wait_for(real, programs, Duration::from_secs(1));
@@ -88,6 +89,7 @@ impl WorkerProcess {
             program.read();
         }
         for (printed, to) in [(&mut program.out, To::Out), (&mut program.err, To::Err)] {
+            // Nothing reads these lines again, so the buffer may drop them all.
             let bytes_to_keep = 0;
             for line in printed.take_new_lines(has_ended, bytes_to_keep) {
                 let line = &line;

@@ -62,7 +62,8 @@ impl Inventory {
             known.domus.extend(list.domus);
         }
 
-        // These can be in several parts, such as a shared resource.
+        // These can be in several parts, such as a shared resource. A duplicate does no harm in the
+        // first four, because their items are looked up by name.
         self.domains.extend(domains);
         self.replicas.extend(replicas);
         self.configured.extend(configured);
@@ -93,7 +94,8 @@ impl Inventory {
 }
 
 impl Health {
-    /// Adds what depends on the domUs that were asked for.
+    /// Adds what depends on the domUs that were asked for. The other fields stay as the first part
+    /// has them.
     fn merge(&mut self, more: Health) {
         self.snapshots.extend(more.snapshots);
         self.resources.extend(more.resources);

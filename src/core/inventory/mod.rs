@@ -5,6 +5,9 @@
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 //! The other host may run another release, so the serialized names never change, and a field that
 //! was added later has a default.
+//!
+//! This file also has [`Reachability`], the answer of a witness about a host that has sent no
+//! inventory, and [`domu_of`], which matches the domains of an inventory with their domUs.
 
 mod merge;
 
@@ -158,8 +161,8 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "lists")]
     pub received_lists: ReceivedLists,
-    /// What the host has for starting domUs. Releases before 0.4.0 do not send it, and an answer
-    /// with `health` does not have it.
+    /// The host's free memory and interfaces, and what each domU needs of them. Releases before
+    /// 0.4.0 do not send it, and an answer with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<StartCapacity>,
     /// The facts for `check`. `None`: they were not asked for.
@@ -198,6 +201,7 @@ pub struct ConfigSummary {
     pub domu: DomuName,
     /// The file that is used, if several define the domU.
     pub path: String,
+    /// The domU's own resources, including those in `read_only`.
     pub resources: Vec<ResourceName>,
     /// The resources that the domU only reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -293,10 +297,12 @@ pub struct Health {
     pub peers_with_several_keys: Vec<HostName>,
     /// A domU waits for the daemon of `xen-drbd-auto`, which has ended.
     pub daemon_died: bool,
-    /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
+    /// Why this host cannot reach the asking one with the migration key; `None`: it can, or no
+    /// other host has asked.
     #[serde(rename = "way_back")]
     pub reverse_ssh_error: Option<String>,
-    /// The `reverse_ssh_error` was no refusal: the asking host did not answer, or not in time.
+    /// In `reverse_ssh_error`, the asking host has not refused the login. It did not answer, or not
+    /// in time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "way_back_is_silent")]
     pub reverse_ssh_got_no_answer: bool,
@@ -321,7 +327,8 @@ pub struct Health {
     #[serde(default)]
     #[serde(rename = "idle_bridges")]
     pub bridges_without_uplink: Vec<String>,
-    /// The hosts that drbd.conf names, if this one is not among them.
+    /// If drbd.conf has no resource for this host, as after the host was renamed: the hosts that it
+    /// names instead. Otherwise empty.
     #[serde(default)]
     #[serde(rename = "other_names")]
     pub other_hosts_in_drbd_conf: Vec<String>,

@@ -10,6 +10,9 @@
 //! 2. The `controller` answers with a cap that slows the guest's processors, and with a
 //!    [`StreamControl`] for the stream.
 //! 3. The transport writes [`TransportNote`]s to the log, where `xen-migrate` reads what was done.
+//!
+//! The controller measures with `rounds` and predicts with `outlook`. `cap` turns the speed that it
+//! asks for into a cap of Xen's scheduler.
 
 pub(crate) mod cap;
 pub(crate) mod controller;
@@ -25,7 +28,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// `--max-pause`. `0` is no limit, and overrides that of an entry or of the settings.
+/// `--max-pause`. `0` is no limit, and overrides a limit in the table entry or in the settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaxPause(Duration);
 
@@ -44,6 +47,7 @@ impl MaxPause {
 }
 
 impl FromStr for MaxPause {
+    /// What was expected instead of the text.
     type Err = Message;
 
     fn from_str(text: &str) -> Result<MaxPause, Self::Err> {
@@ -114,7 +118,7 @@ pub enum StreamControl {
 pub(crate) enum TransportNote {
     /// The rounds shrink too slowly or not at all, and the last copy will take this long.
     NotShrinking(u32),
-    /// The guest has this cap now.
+    /// The guest has this cap now, in percent of one processor.
     Slowed(u32),
     /// The guest is no longer slowed.
     FullSpeed,
@@ -147,6 +151,7 @@ impl TransportNote {
     }
 }
 
+/// A time as a [`TransportNote`] has it.
 pub(crate) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }

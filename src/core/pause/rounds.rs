@@ -62,9 +62,9 @@ impl MeasuredRound {
         self.capped_work + self.uncapped_seconds * processors
     }
 
-    /// The bytes of this round for each second of work in the round `before`, during which the
-    /// guest has changed them. The guest changes its memory at least so fast. It may be much
-    /// faster, because a page counts once however often it was written.
+    /// How fast the guest has changed its memory during the round `before`, in bytes for each
+    /// second of work. This round carries those changes, so its size tells. The true rate may be
+    /// much higher, because a page counts once however often it was written.
     pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
         // The lower bound prevents a division by zero.
         self.bytes as f64 / before.work().max(0.001)
@@ -91,8 +91,8 @@ pub(super) struct Rounds {
     pub speed_share: Option<f64>,
     /// The time up to which [`Rounds::count_time_until`] has counted.
     counted_until: Duration,
-    /// The number of the round from which the link's speed is measured. It is the first whose speed
-    /// is like that of the last round, for which the guest is paused.
+    /// The number of the round from which the link's speed is measured. The speed is needed to
+    /// predict the last copy, so the rounds that pass at another speed are left out.
     first_measured_round: usize,
     /// The position in the stream at which that round begins.
     measured_from: Option<u64>,
@@ -102,7 +102,8 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// Begins a migration. The speed is measured from the second round, because the first is full
-    /// of empty pages. A bandwidth limit also slows the second, so then it is from the third.
+    /// of empty pages. A bandwidth limit holds only for the first two rounds, so with one the speed
+    /// is measured from the third.
     pub(super) fn new(has_bwlimit: bool) -> Rounds {
         Rounds {
             first_measured_round: if has_bwlimit { 3 } else { 2 },

@@ -1,50 +1,53 @@
-//! Two checks of the gate, which can forbid a start that DRBD allows. [`objection`] reads the
-//! snapshots that other hosts have sent of the domU, and [`stopped_on_purpose`] the mark of
-//! `xen-migrate stop`.
+//! Two checks of the gate for what DRBD cannot know. Each can forbid a start that DRBD allows:
+//!
+//! * [`objection`]: another host has the domU, is working on it, or has seen it shut down. The
+//!   other hosts are asked before a start, and answer with their snapshots of the domU.
+//! * [`stopped_on_purpose`]: `xen-migrate stop` has stopped it, here or on another host.
 //!
 //! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
 //! `Wait` is checked again later, `Fault` needs the operator, and `Ignored` leaves the domU alone.
 
-use crate::core::advice::Note;
-use crate::core::advice::{self, Advice};
+use crate::core::advice::{self, Advice, Note};
 use crate::core::message::Message;
-use crate::core::names::DomuName;
-use crate::core::names::ResourceName;
+use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::DesiredState;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
-use crate::core::start::Decision;
-use crate::core::start::NoStartReason;
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
-use crate::core::start::{StartCause, StartFacts};
+use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids
 /// nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
-    // The answers do not count in a cold move. The guest has just run, and both ends claim every
-    // disk that it has used, so DRBD decides. A domain of the same name on another host did not
-    // keep the guest from running before, and must not keep it down now.
+    // In a cold move the guest has run until a moment ago. A domain of the same name on another
+    // host did not keep it from running, and must not keep it down now. The host that starts it
+    // again claims every disk that it has used, so DRBD decides.
     if facts.cause.is_cold_move() {
         return None;
     }
     let others = &facts.answers.snapshots;
     // For a domU that is only on shared resources, the gate has checked the answers already, in
     // `shared::found_elsewhere`.
-    if !facts.is_shared_only()
-        && let Some(decision) = domu_on_other_host(&resources_of(facts.disks), others)
-    {
-        return Some(decision);
+    if !facts.is_shared_only() {
+        let resources_here = resources_of(facts.disks);
+        let decision = domain_on_other_host(&resources_here, others)
+            .or_else(|| migration_on_other_host(others))
+            .or_else(|| start_on_other_host(&resources_here, others));
+        if decision.is_some() {
+            return decision;
+        }
     }
+    // A shutdown at its home holds back only the daemon, for whose start nobody has asked since.
     if facts.cause == StartCause::DaemonRetry {
         return shut_down_at_home(others);
     }
     None
 }
 
-/// The decision if another host has a domain of the domU, migrates it, or may be starting it.
-/// `resources_here` are those in its config on this host.
-fn domu_on_other_host(
+/// The decision if another host has a domain of the domU. `resources_here` are the DRBD resources
+/// in its config on this host.
+fn domain_on_other_host(
     resources_here: &[&ResourceName],
     others: &[DomuSnapshot],
 ) -> Option<Decision> {
@@ -56,8 +59,9 @@ fn domu_on_other_host(
         if !has_other_disks(resources_here, there) {
             return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
-        // This is a fault, and no reason to wait. A daemon that waited would start the domU from
-        // the old disks as soon as it reboots there.
+        // The guest uses other disks there, so DRBD would not prevent a start here. If the daemon
+        // waited, it would start the domU from the old disks in the moment when the guest reboots
+        // there and has no domain. So this is a fault.
         let what = msg!("it is {} on {}, with other disks", state, there.host);
         let advice = Advice::Do(msg!("Make its config the same on both hosts."));
         return Some(Decision::Fault(msg!(
@@ -66,63 +70,49 @@ fn domu_on_other_host(
             advice::indented_lines(&[advice])
         )));
     }
-    // In the middle of a cold move, no host has the domU or its disks. Only the state file and the
-    // lock show it.
-    if let Some(there) = others
-        .iter()
-        .find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())
-    {
-        return Some(Decision::wait(msg!("{} is migrating it", there.host)));
-    }
-    // Each host locks the domU before it asks, so of two that start it together, at least one sees
-    // the other. If they have a disk in common, DRBD chooses between them.
-    if let Some(starting) = others
-        .iter()
-        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))
-    {
-        let what = msg!("{} may be starting it, with other disks", starting.host);
-        return Some(Decision::wait(what));
-    }
     None
 }
 
-/// The decision about a domU that `xen-migrate stop` has stopped. If the mark cannot be read, it
-/// may be that of a `stop`, so the start waits.
-pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
-    if !facts.cause.is_blocked_by_stop_mark() {
-        return None;
-    }
-    match &facts.placement.desired_state {
-        DesiredState::Off(mark) => Some(Decision::Ignored(NoStartReason {
-            evidence: note_with_start_advice(mark.describe(), facts.domu),
-            is_healthy: true,
-            is_stopped_on_purpose: true,
-        })),
-        DesiredState::Running => None,
-        DesiredState::Unreadable { why, .. } => {
-            let why = Message::plain(why.clone());
-            Some(Decision::Wait(note_with_start_advice(why, facts.domu)))
-        }
-    }
+/// The decision if another host is migrating the domU. In the middle of a cold move no host has a
+/// domain or uses the disks, so only the state file and the lock show it.
+fn migration_on_other_host(others: &[DomuSnapshot]) -> Option<Decision> {
+    let there = others
+        .iter()
+        .find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())?;
+    Some(Decision::wait(msg!("{} is migrating it", there.host)))
 }
 
-/// The decision about a domU that somebody has shut down at its home. A daemon must not start it
-/// elsewhere.
+/// The decision if another host may be starting the domU at this moment, from other disks. If the
+/// two hosts have a disk in common, DRBD chooses between them instead.
+///
+/// Each host locks the domU before it asks the others. So of two hosts that start it together, at
+/// least one sees the lock of the other.
+fn start_on_other_host(
+    resources_here: &[&ResourceName],
+    others: &[DomuSnapshot],
+) -> Option<Decision> {
+    let starting = others
+        .iter()
+        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))?;
+    let what = msg!("{} may be starting it, with other disks", starting.host);
+    Some(Decision::wait(what))
+}
+
+/// The decision if the domU has run at its home, and has ended there without a migration. Somebody
+/// may have shut it down on purpose, so the daemon must not start it here.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     Some(Decision::Ignored(NoStartReason {
         evidence: note_with_start_advice(msg!("shut down on {}", home.host), &home.domu),
+        // Without a stop mark, nothing says that it is meant to be down.
         is_healthy: false,
         is_stopped_on_purpose: true,
     }))
 }
 
-fn note_with_start_advice(what: Message, domu: &DomuName) -> Note {
-    let start = how_to_start(DownDomu::on_this_host(domu, WhyDown::MaybeOnPurpose));
-    Note::new(what, [start])
-}
-
-/// Whether the guest runs, or can go on running.
+/// Whether the guest runs, or may run again. Only a domain that is powered off or is being
+/// destroyed has ended for good: one that is paused, suspended, rebooting or crashed may yet go on
+/// or restart.
 fn may_run(domain: &Domain) -> bool {
     !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
 }
@@ -134,4 +124,32 @@ fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bo
         && !resources_there
             .iter()
             .any(|name| resources_here.contains(name))
+}
+
+/// The decision about a domU that `xen-migrate stop` has stopped. If the mark cannot be read, it
+/// may be that of a `stop`, so the start waits.
+pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
+    // The mark holds back only the automatic starts: at boot, and by the daemon.
+    if !facts.cause.is_blocked_by_stop_mark() {
+        return None;
+    }
+    match &facts.placement.desired_state {
+        DesiredState::Off(mark) => Some(Decision::Ignored(NoStartReason {
+            evidence: note_with_start_advice(mark.describe(), facts.domu),
+            // It is meant to be down, so nothing needs to be repaired.
+            is_healthy: true,
+            is_stopped_on_purpose: true,
+        })),
+        DesiredState::Running => None,
+        DesiredState::Unreadable { why, .. } => {
+            let why = Message::plain(why.clone());
+            Some(Decision::Wait(note_with_start_advice(why, facts.domu)))
+        }
+    }
+}
+
+/// A note that says why the domU is not started, and how the operator can start it.
+fn note_with_start_advice(what: Message, domu: &DomuName) -> Note {
+    let start = how_to_start(DownDomu::on_this_host(domu, WhyDown::MaybeOnPurpose));
+    Note::new(what, [start])
 }

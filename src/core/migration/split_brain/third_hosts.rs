@@ -1,8 +1,15 @@
-//! Advises on a replica that is StandAlone towards a **third host**: one that takes no part in the
-//! migration. DRBD 9 can have more than two replicas.
+//! Advises on a replica that is StandAlone towards a **third host**. DRBD 9 can have more than two
+//! replicas, and a third is any but the two hosts of a migration. If only one host was inspected,
+//! each of its peers is treated as a third.
 //!
-//! That is no split brain of the two hosts of the migration, so the advice is to connect again.
-//! Commands that discard data are added only if DRBD shows changes that the other side lacks.
+//! No third host was inspected, so it is unknown whether there is a split brain with it. The advice
+//! therefore begins with a plain connect. What follows is for the case that this fails:
+//!
+//! 1. run `recover` on the third hosts, which see their own changes;
+//! 2. disconnect this replica from all hosts, and connect it anew;
+//! 3. discard the changes of one side.
+//!
+//! Each of these three is advised only in the situation that its function describes.
 
 use super::{
     ResourceProblem, advice_on, as_shared_split, connect_command, discard_command_on_secondary,
@@ -10,31 +17,37 @@ use super::{
 };
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, guard_connect_advice, may_connect};
+use crate::core::drbd::connect::{
+    self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
+};
 use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
-/// The problem and the advice if one of the two hosts is StandAlone towards a third host.
+/// The problem and the advice if one of the two hosts of a migration is StandAlone towards a third.
 pub(crate) fn disconnected_third_problem(
     name: &ResourceName,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
 ) -> Option<ResourceProblem> {
     let mut ends = [(here, there), (there, here)].into_iter();
-    ends.find_map(|(end, other)| {
+    let replica = ends.find_map(|(end, other)| {
         let resource = end.replica(name)?;
         let thirds = resource.standalone_thirds(&other.host);
-        let problem = disconnected_from(resource, &end.host, thirds.into_iter())?;
-        // A shared resource needs other advice: a discard would lose the data of all its domUs.
-        Some(as_shared_split(name, &[here, there]).unwrap_or(problem))
-    })
+        ReplicaWithThirds::new(resource, &end.host, thirds)
+    })?;
+    // If a host knows of domUs with volumes on the resource, it is shared. That needs other advice,
+    // because a discard would lose the data of them all.
+    if let Some(shared_problem) = as_shared_split(name, &[here, there]) {
+        return Some(shared_problem);
+    }
+    Some(replica.problem())
 }
 
-/// The problem and the advice if the replica on `host` has several peers, and is StandAlone towards
-/// any of them. It may still have the options of a migration between other hosts.
+/// The same if only `host` was inspected: the problem and the advice if its replica has several
+/// peers, and is StandAlone towards any of them.
 pub(crate) fn standalone_replica_problem(
     resource: &ResourceSnapshot,
     host: &HostName,
@@ -44,153 +57,223 @@ pub(crate) fn standalone_replica_problem(
     if peers.len() <= 1 {
         return None;
     }
-    let standalone = peers
+    let thirds = peers
         .iter()
-        .filter(|peer| peer.connection == Connection::StandAlone);
-    disconnected_from(resource, host, standalone)
+        .filter(|peer| peer.connection == Connection::StandAlone)
+        .collect();
+    Some(ReplicaWithThirds::new(resource, host, thirds)?.problem())
 }
 
-/// The advice for the replica on `host`, which is not connected to these peers. `None` if there are
-/// no such peers.
-///
-/// It begins with `drbdadm adjust` on each of them. Earlier versions allow two Primaries towards
-/// every connected host. A host that is disconnected before the option is restored keeps it, and
-/// DRBD does not connect until `adjust` has restored it there.
-fn disconnected_from<'a>(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-    peers: impl Iterator<Item = &'a Peer>,
-) -> Option<ResourceProblem> {
-    let name = &resource.replica.resource;
-    let peers: Vec<&Peer> = peers.collect();
-    let state = &peers.first()?.connection;
-    let names: Vec<String> = peers
-        .iter()
-        .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).display_name())
-        .collect();
-    let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
-    let mut commands: Vec<Advice> = names
-        .iter()
-        .map(|third| advice_on(third, adjust.clone()))
-        .collect();
-    // `host` may have kept such options too. Then `adjust` restores them, and also connects.
-    if resource.has_changed_options() {
-        commands.push(adjust.on(host));
-    } else {
-        for peer in &peers {
-            commands.push(Advice::Fix(connect::command(&resource.configured, peer)).on(host));
+/// A replica that is StandAlone towards some third hosts.
+struct ReplicaWithThirds<'a> {
+    /// The resource as `host` shows it.
+    resource: &'a ResourceSnapshot,
+    /// The host of the replica.
+    host: &'a HostName,
+    /// Its StandAlone connections to third hosts. There is at least one.
+    thirds: Vec<&'a Peer>,
+}
+
+impl<'a> ReplicaWithThirds<'a> {
+    /// `None` if there are no `thirds`.
+    fn new(
+        resource: &'a ResourceSnapshot,
+        host: &'a HostName,
+        thirds: Vec<&'a Peer>,
+    ) -> Option<ReplicaWithThirds<'a>> {
+        if thirds.is_empty() {
+            return None;
+        }
+        Some(ReplicaWithThirds {
+            resource,
+            host,
+            thirds,
+        })
+    }
+
+    fn problem(&self) -> ResourceProblem {
+        // If a plain connect could overwrite changes, safer advice takes the place of its commands.
+        let refusal = self.why_connect_is_unsafe();
+        let mut advice = guard_connect_advice(self.advice_to_connect(), refusal.as_ref());
+        // The further advice can end in a discard. It is left out if an `after-sb` policy could
+        // overrule that, and overwrite the side that was to be kept.
+        if self.are_policies_safe_for(ConnectIntent::GiveUpChanges) {
+            advice.extend(self.advice_to_recover_on_thirds());
+            advice.extend(self.advice_to_connect_anew());
+            advice.extend(self.advice_to_discard());
+        }
+        ResourceProblem {
+            resource: self.name().clone(),
+            what: msg!(
+                "{} on {} is not connected to {} ({})",
+                self.name(),
+                self.host,
+                self.third_names().join(" and "),
+                self.thirds[0].connection
+            ),
+            advice,
         }
     }
-    // On a third host, `adjust` connects to every other one, and none of them was inspected. So the
-    // advice has to be safe from any host, and not only from this one. In the text of a refusal,
-    // that unknown host bears the name of the first peer.
-    let any_host = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
-    let refusal = peers.iter().find_map(|peer| {
-        let local_end = LinkEnd::from_snapshot(host, resource, Some(peer));
-        let third = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
-        let from_any_host = may_connect(&any_host, &third, ConnectIntent::KeepBothSides);
-        let from_here = may_connect(&local_end, &third, ConnectIntent::KeepBothSides);
-        from_any_host.and(from_here).err()
-    });
-    commands = guard_connect_advice(commands, refusal.as_ref());
-    // The further advice can end in a discard. It is left out if an `after-sb` policy could
-    // overrule that, and overwrite the side that was to be kept.
-    if may_connect(&any_host, &any_host, ConnectIntent::GiveUpChanges).is_ok() {
-        commands.extend(if_standalone_again(
-            resource, host, &peers, &names, &any_host,
-        ));
-    }
-    Some(ResourceProblem {
-        resource: name.clone(),
-        what: msg!(
-            "{} on {} is not connected to {} ({})",
-            name,
-            host,
-            names.join(" and "),
-            state
-        ),
-        advice: commands,
-    })
-}
 
-/// The advice for a third replica that is StandAlone again after a connect. It may have changes of
-/// its own, which only its own host shows. `names` are those of the `peers`, and `any_host` stands
-/// for a host of the resource that was not inspected.
-fn if_standalone_again(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-    peers: &[&Peer],
-    names: &[String],
-    any_host: &LinkEnd,
-) -> Vec<Advice> {
-    let name = &resource.replica.resource;
-    let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
-    let is_secondary = resource.replica.role == Role::Secondary;
-    let mut commands = Vec::new();
-    // The operator is sent to `recover` on the third hosts, unless this replica is itself the one
-    // that was left out. Then `recover` there would point back to this host, in a circle.
-    let is_left_out = is_alone && is_secondary;
-    if !is_left_out {
+    /// The commands that connect the third hosts and this replica, and discard nothing.
+    ///
+    /// The third hosts run `drbdadm adjust`, which restores the options of drbd.conf and then
+    /// connects. That is needed after a migration by an older release of xen-drbd, which allows two
+    /// Primaries towards the third hosts as well. A third that is cut off during that migration
+    /// keeps the option, and DRBD does not connect while it has it.
+    fn advice_to_connect(&self) -> Vec<Advice> {
+        let adjust = Advice::Fix(format!("drbdadm adjust {}", self.name()));
+        let mut advice = self.on_each_third(&adjust);
+        if self.resource.has_changed_options() {
+            // This replica may have kept such an option too.
+            advice.push(adjust.on(self.host));
+        } else {
+            for third in &self.thirds {
+                let command = connect::command(&self.resource.configured, third);
+                advice.push(Advice::Fix(command).on(self.host));
+            }
+        }
+        advice
+    }
+
+    /// Why the commands of `advice_to_connect` could overwrite changes, if they could. `adjust` on
+    /// a third host connects it to every other host. So each third is checked against a host of
+    /// which nothing is known, as well as against this replica.
+    fn why_connect_is_unsafe(&self) -> Option<ConnectRefusal> {
+        let unknown_end = self.unknown_end();
+        self.thirds.iter().copied().find_map(|third| {
+            let this_end = LinkEnd::from_snapshot(self.host, self.resource, Some(third));
+            let third_end = LinkEnd::far_end_of(self.name(), &self.link_to_third(third));
+            let from_unknown = may_connect(&unknown_end, &third_end, ConnectIntent::KeepBothSides);
+            let from_here = may_connect(&this_end, &third_end, ConnectIntent::KeepBothSides);
+            from_unknown.and(from_here).err()
+        })
+    }
+
+    /// Whether the resource's `after-sb` policies allow a connect with this intent, between any two
+    /// hosts. If nothing is known of either end, only the policies can make `may_connect` refuse.
+    fn are_policies_safe_for(&self, intent: ConnectIntent) -> bool {
+        may_connect(&self.unknown_end(), &self.unknown_end(), intent).is_ok()
+    }
+
+    /// An end of which only the resource's policies are known. It may have any role, and changes.
+    fn unknown_end(&self) -> LinkEnd {
+        // The text of a refusal needs a name for its host.
+        let name_in_refusal = self.link_to_third(self.thirds[0]).display_name();
+        LinkEnd::unknown(self.name(), name_in_refusal).with_policies_of(self.resource)
+    }
+
+    /// Sends the operator to `recover` on the third hosts. They may have changes of their own,
+    /// which only they show.
+    fn advice_to_recover_on_thirds(&self) -> Vec<Advice> {
+        // This replica is itself the one that was left out. `recover` on the other hosts would send
+        // the operator back here, in a circle.
+        if self.is_alone() && self.is_secondary() {
+            return Vec::new();
+        }
         let recover = Advice::If(
             msg!("it is StandAlone again"),
             OwnCommand::RecoverAll.to_string(),
         );
-        commands.extend(names.iter().map(|third| advice_on(third, recover.clone())));
+        self.on_each_third(&recover)
     }
-    // This Secondary may differ from the Primary although they are connected, if that host has
-    // resynced from both sides of a split brain. DRBD compares two disks only when they connect, so
-    // the advice is to connect anew, provided that this is safe between any two hosts.
-    if is_secondary && resource.replica.peer_is_primary() {
-        let all = connect::commands(name, Some(&resource.configured), &resource.links());
-        let again = format!("drbdadm disconnect {name}; {all}");
-        let again = Advice::If(msg!("that does not help"), again);
-        if may_connect(any_host, any_host, ConnectIntent::KeepBothSides).is_ok() {
-            commands.push(advice_on(host.as_str(), again));
-        }
-    }
-    // Discarding is advised only if this replica is connected to no host, and has changes that
-    // these peers lack.
-    let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
-    if is_alone && volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0)) {
-        commands.extend(choice_of_discards(resource, host, names));
-    }
-    commands
-}
 
-/// The advice for a split brain between `host` and the hosts in `names`: how to discard the changes
-/// of `host` if it is Secondary, and how to discard those of the others instead.
-fn choice_of_discards(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-    names: &[String],
-) -> Vec<Advice> {
-    let name = &resource.replica.resource;
-    let is_secondary = resource.replica.role == Role::Secondary;
-    let discard_on = |host: &str, keeper: &str| {
-        let can_go = msg!("the changes of {} can be discarded", host);
-        advice_on(
-            host,
-            Advice::If(can_go, discard_command_on_secondary(resource, keeper)),
-        )
-    };
-    let connect_on =
-        |host: &str, to: &str| advice_on(host, Advice::Then(connect_command(resource, to)));
-    let decide = msg!("If it is StandAlone again, decide whose changes to discard for good.");
-    let mut commands = vec![Advice::Do(decide), warning_about_other_domus(name)];
-    let mut with_disks = resource.links();
-    with_disks.retain(|link| !link.is_diskless);
-    if is_secondary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
-        commands.push(discard_on(host.as_str(), &keeper.display_name()));
-        commands.extend(names.iter().map(|other| connect_on(other, host.as_str())));
-        // This host cannot see whether one of the others is Primary.
-        commands.push(Advice::Do(msg!(
-            "To keep the data of {} instead, first shut the domU down wherever it runs.",
-            host
-        )));
+    /// Advises a Secondary that is connected to a Primary to disconnect and connect again.
+    ///
+    /// The Primary's disk may have been resynced from both sides of a split brain. Then the two
+    /// disks can differ although they are connected, and DRBD compares them only when they connect.
+    fn advice_to_connect_anew(&self) -> Option<Advice> {
+        let (name, resource) = (self.name(), self.resource);
+        let follows_primary = self.is_secondary() && resource.replica.peer_is_primary();
+        if !follows_primary || !self.are_policies_safe_for(ConnectIntent::KeepBothSides) {
+            return None;
+        }
+        let all = connect::commands(name, Some(&resource.configured), &resource.links());
+        let command = format!("drbdadm disconnect {name}; {all}");
+        let advice = Advice::If(msg!("that does not help"), command);
+        Some(advice_on(self.host.as_str(), advice))
     }
-    for link in with_disks {
-        commands.push(discard_on(&link.display_name(), host.as_str()));
-        commands.push(connect_on(host.as_str(), &link.display_name()));
+
+    /// Offers the choice of whose changes to discard. That is done only if this replica is
+    /// connected to no host, and has changes that a third host lacks.
+    fn advice_to_discard(&self) -> Vec<Advice> {
+        let mut volumes = self.thirds.iter().flat_map(|third| &third.volumes);
+        let has_changes = volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0));
+        if !self.is_alone() || !has_changes {
+            return Vec::new();
+        }
+        let host = self.host.as_str();
+        let mut links_to_disks = self.resource.links();
+        links_to_disks.retain(|link| !link.is_diskless);
+
+        let decide = msg!("If it is StandAlone again, decide whose changes to discard for good.");
+        let mut advice = vec![Advice::Do(decide), warning_about_other_domus(self.name())];
+        // The first choice, which only a Secondary has: this replica discards its changes. The
+        // command names one host to take the data from, the first StandAlone peer with a disk.
+        if self.is_secondary()
+            && let Some(keeper) = links_to_disks.iter().find(|link| link.is_standalone())
+        {
+            advice.push(self.discard_step(host, &keeper.display_name()));
+            for third in self.third_names() {
+                advice.push(self.connect_step(&third, host));
+            }
+            // This leads to the second choice. This host cannot see whether another one is Primary.
+            advice.push(Advice::Do(msg!(
+                "To keep the data of {} instead, first shut the domU down wherever it runs.",
+                self.host
+            )));
+        }
+        // The second choice: every other host with a disk discards its changes.
+        for link in links_to_disks {
+            let other = link.display_name();
+            advice.push(self.discard_step(&other, host));
+            advice.push(self.connect_step(host, &other));
+        }
+        advice
     }
-    commands
+
+    /// The command, typed on `loser`, that discards its changes for the data of `keeper`.
+    fn discard_step(&self, loser: &str, keeper: &str) -> Advice {
+        let condition = msg!("the changes of {} can be discarded", loser);
+        let command = discard_command_on_secondary(self.resource, keeper);
+        advice_on(loser, Advice::If(condition, command))
+    }
+
+    /// The command, typed on `from` after a discard, that connects it to `to`.
+    fn connect_step(&self, from: &str, to: &str) -> Advice {
+        advice_on(from, Advice::Then(connect_command(self.resource, to)))
+    }
+
+    /// The same advice once for each third host, to be typed there.
+    fn on_each_third(&self, advice: &Advice) -> Vec<Advice> {
+        self.third_names()
+            .iter()
+            .map(|third| advice_on(third, advice.clone()))
+            .collect()
+    }
+
+    fn third_names(&self) -> Vec<String> {
+        let thirds = self.thirds.iter().copied();
+        thirds
+            .map(|third| self.link_to_third(third).display_name())
+            .collect()
+    }
+
+    fn link_to_third(&self, third: &'a Peer) -> DrbdLink<'a> {
+        DrbdLink::of(third, Some(&self.resource.configured))
+    }
+
+    /// The name of the resource.
+    fn name(&self) -> &'a ResourceName {
+        &self.resource.replica.resource
+    }
+
+    /// Whether this replica is connected to no host at all.
+    fn is_alone(&self) -> bool {
+        !self.resource.links().iter().any(DrbdLink::is_connected)
+    }
+
+    fn is_secondary(&self) -> bool {
+        self.resource.replica.role == Role::Secondary
+    }
 }

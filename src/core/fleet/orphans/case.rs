@@ -1,0 +1,140 @@
+//! Decides whether `failover ALL` should start an orphan, and if not, why not.
+//!
+//! `dead` are the hosts that the failover is for. `start_on` is the host that would start the domU:
+//! its config and the lists that it has received count. If it is `None`, those of this host do.
+
+use crate::core::fleet::domu::Domu;
+use crate::core::fleet::location::Location;
+use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::lifecycle::notes::StopMark;
+use crate::core::message::Message;
+use crate::core::names::{HostName, has_host};
+use crate::core::placement::{DesiredState, Keeper};
+use crate::core::standby::selection::{Selection, SkipReason};
+use crate::core::status_file::MigrationState;
+use crate::msg;
+
+/// Why an orphan should start, or why it should not.
+pub(super) enum OrphanCase {
+    // These start, unless the gate refuses.
+    /// A survivor's files or a list show that it should run.
+    Wanted,
+    /// Its home has not answered, and the lists do not tell whether it was running.
+    GuessedToHaveRun,
+    /// `xen-drbd-auto` waits to start it, at its home or on the host that it is visiting.
+    AwaitsAutostart,
+
+    // These do not start.
+    /// Its home has answered, and nothing shows that it was running.
+    StoppedAtHome,
+    /// It may be running on these hosts, which are not dead and have not answered.
+    MaybeRunningOn(Vec<HostName>),
+    /// `xen-migrate stop` has stopped it.
+    KeptOff(StopMark),
+    /// A host cannot read its stop mark, for this reason.
+    MaybeKeptOff(Message),
+    /// The lists speak against a start.
+    Skipped(SkipReason),
+}
+
+impl Domu<'_> {
+    /// The case of a domU that is an orphan. The first that fits counts.
+    pub(super) fn orphan_case(&self, dead: &[HostName], start_on: Option<&HostName>) -> OrphanCase {
+        match &self.placement.desired_state {
+            DesiredState::Running => {}
+            DesiredState::Off(mark) => return self.case_of_off_domu(mark),
+            DesiredState::Unreadable { host, why } => {
+                return OrphanCase::MaybeKeptOff(msg!("{}: {}", host, why));
+            }
+        }
+        // A state file has it on a host that has not answered, and DRBD does not contradict that.
+        if let Location::ByStateFile(host) = self.location
+            && !has_host(dead, host)
+        {
+            return OrphanCase::MaybeRunningOn(vec![host.clone()]);
+        }
+        // It has migrated to or from a dead host, or was doing so.
+        if self
+            .state_entries()
+            .any(|entry| has_host(dead, &entry.host))
+        {
+            return self.wanted_unless_disks_differ(start_on);
+        }
+        let has_home_answered = self.hosts.iter().any(DomuOnHost::is_home);
+        if has_home_answered {
+            self.case_if_home_answers(dead, start_on)
+        } else {
+            self.case_without_home(start_on)
+        }
+    }
+
+    /// The case of a domU that is off. Its home may have removed it since, so that only a leftover
+    /// config here still names it. Then it is not to be reported as off.
+    fn case_of_off_domu(&self, mark: &StopMark) -> OrphanCase {
+        // It still exists if a survivor has taken it over, or is its home.
+        if self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home) {
+            return OrphanCase::KeptOff(mark.clone());
+        }
+        match self.failover_selection(Some(self.here().host)) {
+            // A list has it as removed, or gives its disks to another domU, as after a renaming.
+            Selection::Skip(reason @ (SkipReason::Removed(_) | SkipReason::DisksOf(_))) => {
+                OrphanCase::Skipped(reason)
+            }
+            _ => OrphanCase::KeptOff(mark.clone()),
+        }
+    }
+
+    /// The case of a domU whose home is alive, and does not run it.
+    fn case_if_home_answers(&self, dead: &[HostName], start_on: Option<&HostName>) -> OrphanCase {
+        if self.awaits_autostart() {
+            return OrphanCase::AwaitsAutostart;
+        }
+        // Another host may have taken it over without the home's knowledge. That can be a host with
+        // its disks that has not answered, and is not dead.
+        let mut possible_hosts = self.possible_unseen_hosts();
+        possible_hosts.retain(|host| !has_host(dead, host));
+        if !possible_hosts.is_empty() {
+            return OrphanCase::MaybeRunningOn(possible_hosts);
+        }
+        // Or it was a dead host, whose last list then shows it.
+        if self.should_run_by_list_of_unseen_host() {
+            return self.wanted_unless_disks_differ(start_on);
+        }
+        OrphanCase::StoppedAtHome
+    }
+
+    /// The case of a domU whose home has not answered, and so cannot say whether it should run.
+    fn case_without_home(&self, start_on: Option<&HostName>) -> OrphanCase {
+        // The survivors' own files show a migration or a takeover, so the domU was in use.
+        let has_left_home = self.placement.keeper != Keeper::Home;
+        let mut hosts = self.hosts.iter();
+        let is_autostarted_by_survivor =
+            hosts.any(|on_host| on_host.awaits_autostart || on_host.has_config_for_boot);
+        if has_left_home || is_autostarted_by_survivor {
+            return self.wanted_unless_disks_differ(start_on);
+        }
+        // No survivor wants it, so the lists decide.
+        match self.failover_selection(start_on) {
+            Selection::Start => OrphanCase::Wanted,
+            Selection::DecideByLocalConfig => OrphanCase::GuessedToHaveRun,
+            Selection::Skip(reason) => OrphanCase::Skipped(reason),
+        }
+    }
+
+    /// The case of a domU that is known to be wanted. The lists can overrule that only by showing
+    /// that its config lacks disks that it was last using.
+    fn wanted_unless_disks_differ(&self, start_on: Option<&HostName>) -> OrphanCase {
+        match self.skip_reason_for_other_disks(start_on) {
+            Some(reason) => OrphanCase::Skipped(reason),
+            None => OrphanCase::Wanted,
+        }
+    }
+
+    /// Whether the domU's home waits to start it, or the host that it is visiting does.
+    fn awaits_autostart(&self) -> bool {
+        self.hosts.iter().any(|on_host| {
+            on_host.awaits_autostart
+                && (on_host.is_home() || on_host.has_state(MigrationState::Visiting))
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! What the lists say about a domU that is down. Each host sends its standbys a list of its domUs,
+//! with whether each should run and which disks it uses. After the host's death, those lists are in
+//! the inventories of the standbys.
+//!
+//! An *unseen* host has not answered, or was not asked. Only the lists of such hosts matter: the
+//! others have said themselves what they run.
+
+use crate::core::fleet::domu::Domu;
+use crate::core::fleet::hosts::{AnswerStatus, Fleet};
+use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::inventory::Inventory;
+use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
+use std::collections::BTreeSet;
+
+impl Fleet {
+    /// The domUs that should run by the lists of the dead hosts, and that no survivor could start:
+    /// none has a config, a disk, a domain or a state entry of them. Those that are off are left
+    /// out.
+    pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
+        let mut wanted = BTreeSet::new();
+        for (_, list) in self
+            .here
+            .received_lists
+            .iter()
+            .filter(|(host, _)| has_host(dead, host))
+        {
+            let running = list
+                .current_records()
+                .filter(|(_, listed)| listed.should_run);
+            wanted.extend(running.map(|(domu, _)| domu));
+        }
+        let mut domus = self.domus_named(wanted);
+        domus.retain(|domu| {
+            !domu.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !domu.is_kept_off()
+        });
+        domus.into_iter().map(|domu| domu.name).collect()
+    }
+}
+
+impl Domu<'_> {
+    /// What the lists that `host` has received say about starting the domU there. `None` stands for
+    /// this host.
+    pub(crate) fn failover_selection(&self, host: Option<&HostName>) -> Selection {
+        let host = host.unwrap_or(self.here().host);
+        // The lists are in the host's inventory, and the disks in its config tell whose lists
+        // matter. If either is missing, the lists say nothing.
+        let (Some(inventory), Some(on_host)) = (self.inventory_for_failover(host), self.on(host))
+        else {
+            return Selection::DecideByLocalConfig;
+        };
+        let Some(config) = inventory.config(&self.name) else {
+            return Selection::DecideByLocalConfig;
+        };
+        let unseen_hosts = self.unseen_replica_hosts(on_host, inventory);
+        let resources: Vec<_> = config.all_resources().cloned().collect();
+        let mut exclusive_resources = config.resources.clone();
+        exclusive_resources.retain(|name| !config.read_only.contains(name));
+        select(SelectionFacts {
+            domu: &self.name,
+            resources: &resources,
+            own_resources: &exclusive_resources,
+            lists: &inventory.received_lists,
+            absent_hosts: &unseen_hosts,
+        })
+    }
+
+    /// The inventory of a host. `None` if it has not answered, or if this [`Domu`] was made from
+    /// snapshots alone.
+    pub(super) fn inventory_for_failover(&self, host: &HostName) -> Option<&Inventory> {
+        self.fleet?.inventory_of(host)
+    }
+
+    /// The unseen hosts with which `on_host` mirrors the domU's disks. `inventory` is that of the
+    /// same host as `on_host`.
+    fn unseen_replica_hosts(
+        &self,
+        on_host: &DomuOnHost<'_>,
+        inventory: &Inventory,
+    ) -> Vec<HostName> {
+        let mut unseen = Vec::new();
+        for link in on_host.links().filter(|link| !link.is_diskless) {
+            let mut candidates: Vec<&HostName> = link.hosts.iter().collect();
+            // drbd.conf does not name a `floating` peer, so it can be any sender of a list.
+            if candidates.is_empty() {
+                candidates.extend(inventory.received_lists.keys());
+            }
+            for host in candidates {
+                if self.answer_status(host) != AnswerStatus::Answered {
+                    add_host(&mut unseen, host);
+                }
+            }
+        }
+        unseen
+    }
+
+    /// The reason to skip the domU if its config on `host` lacks disks that, according to the
+    /// lists, it was last using. That does not apply after a takeover, because the lists are then
+    /// older than the config. `None` stands for this host.
+    pub(crate) fn skip_reason_for_other_disks(
+        &self,
+        host: Option<&HostName>,
+    ) -> Option<SkipReason> {
+        match self.failover_selection(host) {
+            Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !self.is_taken_over() => {
+                Some(reason)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the list of an unseen host says that the domU should run there. Only a list that its
+    /// host keeps current counts, because another may be from before the domU went home.
+    pub(super) fn should_run_by_list_of_unseen_host(&self) -> bool {
+        let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
+        let mut lists = inventories.flat_map(|inventory| &inventory.received_lists);
+        lists.any(|(host, list)| {
+            let should_run = list
+                .current_record(&self.name)
+                .is_some_and(|listed| listed.should_run);
+            should_run && list.is_kept_current && self.answer_status(host) != AnswerStatus::Answered
+        })
+    }
+}

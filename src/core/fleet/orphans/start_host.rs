@@ -1,0 +1,134 @@
+//! Chooses the host on which an orphan is best started, and says whether its data there may be old.
+
+use crate::core::advice::Note;
+use crate::core::drbd::Disk;
+use crate::core::fleet::domu::Domu;
+use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::names::{DomuName, HostName};
+use serde::Serialize;
+
+/// A domU that is down after a host's death, and where it can start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Orphan {
+    pub domu: DomuName,
+    /// The best host that has its config and its disks, as [`Domu::to_orphan`] ranks them. `None`:
+    /// no host that answers has both.
+    pub start_on: Option<HostName>,
+    /// DRBD's state of the first disk on `start_on` whose data may be old. `None`: all have the
+    /// newest data, or there is no such host.
+    ///
+    /// UpToDate here means that the disk seems to be the newest, but is StandAlone, so that another
+    /// host may have gone on without it.
+    #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
+    pub stale_disk_state: Option<Disk>,
+}
+
+impl Orphan {
+    /// Whether the domU can start on this host, with the newest data. Then `failover ALL` there
+    /// starts it.
+    pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_none()
+    }
+
+    /// Whether the domU can start on this host, but its data there may be old.
+    pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_some()
+    }
+
+    /// The case of [`Self::may_be_old_on`] in which the data may just as well be the newest. A disk
+    /// is Consistent after a power failure of all hosts, and UpToDate but StandAlone after a split
+    /// brain. An Outdated disk is not uncertain: it is known to be old.
+    pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
+        self.start_on.as_ref() == Some(host)
+            && matches!(
+                self.stale_disk_state,
+                Some(Disk::Consistent | Disk::UpToDate)
+            )
+    }
+}
+
+impl Domu<'_> {
+    /// The domU as an orphan, with the best host to start it on.
+    pub(super) fn to_orphan(&self) -> Orphan {
+        let candidates = self.hosts.iter().filter(|on_host| on_host.can_start());
+        let best = candidates.min_by_key(|on_host| {
+            // The preferences, most important first. `false` sorts before `true`.
+            (
+                // The newest data.
+                first_state_if_maybe_old(on_host).is_some(),
+                // An interrupted migration of the domU, because no other host may start it then.
+                !on_host.has_migration_in_flight(),
+                // The home.
+                !on_host.is_home(),
+                // A gate that has nothing against the start.
+                self.failover_refusal(on_host.host).is_some(),
+            )
+        });
+        Orphan {
+            domu: self.name.clone(),
+            start_on: best.map(|on_host| on_host.host.clone()),
+            stale_disk_state: best.and_then(first_state_if_maybe_old),
+        }
+    }
+
+    /// Why the gate on a host would refuse to start the domU in a `failover ALL`.
+    pub(super) fn failover_refusal(&self, host: &HostName) -> Option<Note> {
+        let inventory = self.inventory_for_failover(host)?;
+        Some(inventory.failover_refusals.get(&self.name)?.to_note())
+    }
+}
+
+impl DomuOnHost<'_> {
+    /// Whether the host has the config and every disk, if only with old data.
+    pub fn can_start(&self) -> bool {
+        self.has_config
+            && self.missing_disk.is_none()
+            && !self.disks.is_empty()
+            && self.disks.iter().all(can_start_from)
+    }
+}
+
+/// Whether a domU can start from this disk, if only with old data.
+fn can_start_from(disk: &DiskOnHost<'_>) -> bool {
+    if !disk.replica.is_up() {
+        return false;
+    }
+    // A start does not promote a shared resource, and is refused during its split brain.
+    if disk.is_shared() && (!disk.is_primary() || disk.replica.is_standalone()) {
+        return false;
+    }
+    let volumes = &disk.replica.volumes;
+    !volumes.iter().any(|volume| volume.disk.is_unusable())
+}
+
+/// The state of the first disk on the host whose data may be old. `None`: all have the newest data.
+fn first_state_if_maybe_old(on_host: &DomuOnHost<'_>) -> Option<Disk> {
+    on_host.disks.iter().find_map(state_if_maybe_old)
+}
+
+/// The state of the disk if its data may be old. `None`: it has the newest data.
+fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
+    // A Consistent disk counts as UpToDate if no absent host has newer data.
+    if disk.replica.is_up_to_date() || disk.is_ahead_of_absent_peers {
+        return disk.may_have_stale_data().then_some(Disk::UpToDate);
+    }
+    let volumes = &disk.replica.volumes;
+    let stale_volume = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
+    Some(stale_volume.map_or(Disk::Unknown, |volume| volume.disk.clone()))
+}
+
+impl DiskOnHost<'_> {
+    /// Whether the disk is StandAlone in such a way that its data may be old even if DRBD calls it
+    /// UpToDate. Without fencing, DRBD does so however long another host has gone on without it.
+    /// A StandAlone disk is not suspect in these cases:
+    ///
+    /// * It is shared. [`DomuOnHost::can_start`] rules that out altogether while it is StandAlone.
+    /// * It is Primary, so this host is the one that has gone on.
+    /// * A migration in flight has disconnected it, and only from third hosts.
+    pub(crate) fn may_have_stale_data(&self) -> bool {
+        !self.is_shared()
+            && !self.is_primary()
+            && self.replica.is_standalone()
+            && !self.is_disconnected_for_move
+    }
+}
