@@ -1,11 +1,12 @@
-//! `status --metrics`: the status in the text format of Prometheus (version 0.0.4), for the
-//! textfile collector of the node exporter. `xen-drbd-metrics.timer` writes it every minute.
+//! `xen-drbd-auto status --metrics`: the status in the text format of Prometheus (version 0.0.4),
+//! for the node exporter's textfile collector. `xen-drbd-metrics.timer` writes it every minute.
 //!
 //! It asks no other host, because it runs so often. An unknown value is left out: 0 would be wrong.
 //!
 //! [`print()`] gathers a [`MetricsInput`], whose `write_*` methods each add one group of metrics.
 //! The names and help texts of the metrics have words of their own: the "record" is the state file,
-//! and a "guard" is the DRBD options that a claim sets.
+//! a "guard" is the DRBD options that a claim sets, an "open window" is a resource whose options a
+//! migration has yet to restore, and a "look" is a round of the daemon.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::diagnostic::Severity;
@@ -28,7 +29,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
     let input = MetricsInput {
         boot_state: autostart_files::try_boot_state(system).ok(),
         daemon: system.lock_holder(autostart_files::DAEMON),
-        status_file: hostname::host(system)
+        state_file: hostname::host(system)
             .ok()
             .and_then(|us| status_file::read(system, &us).ok()),
         latest_migration: last_migration::read(system),
@@ -42,6 +43,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
 
 fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
+    // Without names, the status has all domUs.
     let mut status = LocalStatus::of(context, host_state, &[]).ok()?;
     status.add_capacity(context.system);
     Some(status)
@@ -93,8 +95,8 @@ struct MetricsInput {
     boot_state: Option<BootState>,
     /// The daemon of `xen-drbd-auto`, which waits until domUs can be started. `None`: none runs.
     daemon: Option<LockHolder>,
-    /// `None` if the file is damaged.
-    status_file: Option<StateFile>,
+    /// `None` if the file is damaged, or this host's name cannot be read.
+    state_file: Option<StateFile>,
     latest_migration: Option<LastMigration>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
@@ -102,8 +104,8 @@ struct MetricsInput {
     now: Moment,
 }
 
-/// All values of the label `decision`. Each is always printed, so that a value that falls to 0 is
-/// visible.
+/// All values of the label `decision`, which must be all that `StartOutcome::json_name` returns.
+/// Each is always printed, so that a value that falls to 0 is visible.
 const DECISIONS: [&str; 8] = [
     "fault", "exists", "migrated", "ignored", "claim", "wait", "started", "forced",
 ];
@@ -125,10 +127,10 @@ impl MetricsInput {
         output.unlabelled_metric(
             "xen_drbd_record_readable",
             "Whether the record of what went where could be read.",
-            u64::from(self.status_file.is_some()),
+            u64::from(self.state_file.is_some()),
         );
-        if let Some(status_file) = &self.status_file {
-            write_status_file(&mut output, status_file);
+        if let Some(state_file) = &self.state_file {
+            write_state_file(&mut output, state_file);
         }
         if let Some(latest_migration) = &self.latest_migration {
             write_latest_migration(&mut output, latest_migration);
@@ -192,7 +194,8 @@ impl MetricsInput {
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
             waiting.map(|(file, domu)| {
-                // The wait began with the oldest entry after the last final decision.
+                // The wait began with the oldest entry after the last final decision. There always
+                // is one, because the newest entry of a waiting domU is not final.
                 let newest_first = domu.entries.iter().rev();
                 let first_wait = newest_first.take_while(|entry| !entry.is_final()).last();
                 let since = first_wait.map_or(0, |entry| entry.since.0);
@@ -246,8 +249,8 @@ fn write_latest_migration(output: &mut MetricsText, latest_migration: &LastMigra
     );
 }
 
-fn write_status_file(output: &mut MetricsText, status_file: &StateFile) {
-    let entries = &status_file.state_entries;
+fn write_state_file(output: &mut MetricsText, state_file: &StateFile) {
+    let entries = &state_file.state_entries;
     output.metric(
         "xen_drbd_record_domus",
         "DomUs on the record, by state; away: sent to another host.",
@@ -361,7 +364,7 @@ mod tests {
         MetricsInput {
             boot_state: Some(boot_state),
             daemon: Some(LockHolder::running("waiting")),
-            status_file: Some(StateFile {
+            state_file: Some(StateFile {
                 state_entries,
                 ..StateFile::default()
             }),
@@ -412,7 +415,7 @@ mod tests {
     #[test]
     fn unknown_values_are_left_out() {
         let text = MetricsInput {
-            status_file: None,
+            state_file: None,
             latest_migration: None,
             ..input()
         }
@@ -461,7 +464,7 @@ mod tests {
             &MetricsInput {
                 boot_state: Some(BootState::default()),
                 daemon: None,
-                status_file: None,
+                state_file: None,
                 latest_migration: None,
                 domus: None,
                 rehearsal: Rehearsal::default(),

@@ -58,7 +58,8 @@ pub(crate) fn reason(text: &str) -> Result<String, BadValue> {
     Ok(text.to_string())
 }
 
-/// Parses a time such as `90s`. One above [`LONGEST_TIME`] is shortened to that.
+/// Parses a time such as `90s`. One above [`LONGEST_TIME`] is shortened to that, because it
+/// would overflow the clock.
 pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
     humantime::parse_duration(word)
         .map(|time| time.min(LONGEST_TIME))
@@ -66,7 +67,7 @@ pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
 }
 
 /// Refuses `ALL` together with names, because it is not clear which of them is a mistake.
-/// `word_count` includes `ALL`, and `hint` is appended to the error.
+/// `word_count` includes `ALL`, and `hint` is appended to the error as it is, without a space.
 pub(crate) fn check_all_or_names(
     has_all: bool,
     word_count: usize,
@@ -103,6 +104,7 @@ fn toolstack(word: &str) -> Result<Toolstack, BadValue> {
     }
 }
 
+// `-v` and `-q`. No doc comment, as for `GlobalOptions`.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct Verbosity {
     /// Show each step
@@ -113,6 +115,7 @@ pub struct Verbosity {
     pub quiet: bool,
 }
 
+// How the memory of a migration is sent. No doc comment, as for `GlobalOptions`.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub struct WireFlags {
     /// Limit all migrations together to RATE, as 50M (MiB/s) or 400Mbit; 0: no limit
@@ -129,7 +132,8 @@ impl From<WireFlags> for WireOptions {
     }
 }
 
-/// Parses a value of a type whose error says what is expected, such as a [`Rate`].
+/// Parses a value of a type such as [`Rate`], whose error only describes a valid value. The word
+/// "expected" is put in front of that description.
 pub(crate) fn expected<T: FromStr<Err = Message>>(word: &str) -> Result<T, BadValue> {
     word.parse()
         .map_err(|what: Message| BadValue(msg!("expected {}", what)))

@@ -178,6 +178,7 @@ pub enum XenDrbdAutoVerb {
         #[command(flatten)]
         options: StartOptions,
     },
+    // Holds a domU's lock while its `xl create` runs, even if the process that starts it is killed.
     /// Runs a program with the lock that our caller handed to us, and without handing it on: see [`crate::applets::lock_keeper`]
     #[command(hide = true)]
     Keep {
@@ -187,6 +188,7 @@ pub enum XenDrbdAutoVerb {
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
+    // Replaces itself with the program, which the kernel then kills if the parent process dies.
     /// Becomes a program that is killed when our caller dies: see [`crate::applets::lock_keeper`]
     #[command(hide = true)]
     Bound {
@@ -196,6 +198,8 @@ pub enum XenDrbdAutoVerb {
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
+    // The init script is a link to this executable, so its LSB header is a string in it. Printing
+    // that string keeps the linker from removing it; see `applets/lsb_header.rs`.
     /// The header that an init script has (update-rc.d finds it in this executable)
     #[command(name = "init-info", hide = true)]
     InitInfo,

@@ -4,7 +4,8 @@ use crate::core::advice::{self, Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::{Message, ToMessage};
 
-/// How a command has ended.
+/// How a command has ended. A command with several steps may combine their results with `max`,
+/// which gives the highest code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     /// Done, or nothing to do.
@@ -42,7 +43,8 @@ impl Exit {
     }
 }
 
-/// An error that ends a command early, with its exit code.
+/// An error that ends a command early, with its exit code. It may also be a refusal: `exit` tells
+/// whether something may have been changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub exit: Exit,
@@ -81,6 +83,7 @@ impl Failure {
 
     /// Adds a cause and its advice, each on a line of its own.
     pub(crate) fn with_cause(self, note: Note) -> Failure {
+        // `Advice::Do` is free text, so it serves for the line of the cause, too.
         let failure = self.with_advice(Advice::Do(note.what));
         note.advice.into_iter().fold(failure, Failure::with_advice)
     }
@@ -91,6 +94,7 @@ impl Failure {
     }
 }
 
+/// The result of a command, or of a step that can end it.
 pub type CommandResult<T = Exit> = Result<T, Failure>;
 
 /// A failure with [`Exit::Failed`]: something may have been changed.

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// How long to retry the promotion. `allow-two-primaries` may just have been set, and DRBD passes
 /// that on asynchronously.
-const PERMISSION_TIME: Duration = Duration::from_secs(2);
+const PROMOTION_RETRY_TIME: Duration = Duration::from_secs(2);
 
 /// Promotes the resource while a peer is Primary too, as for a guest that arrives, and attaches the
 /// disk.
@@ -27,7 +27,7 @@ pub(super) fn as_second_primary(
     minor: u32,
 ) -> Result<(), Message> {
     let was_primary = resource.is_primary();
-    let attached = resource.promote(PERMISSION_TIME).and_then(|()| {
+    let attached = resource.promote(PROMOTION_RETRY_TIME).and_then(|()| {
         // The promotion makes DRBD notice a link that has just been cut, so the peer is checked
         // again.
         if !has_primary_peer(&resource.replica) {
@@ -48,8 +48,9 @@ pub(super) fn as_second_primary(
 /// [`crate::core::start::claim`]: set fencing, promote, check the peers again, attach, and restore
 /// the options. `proof` is what has shown that no other host runs the domU.
 ///
-/// A reservation is saved first. If this process is killed, that lapses, and a background process
-/// then demotes the resource and restores its options.
+/// A reservation is saved first: a note in `/run` that the resource is Primary for this disk. If
+/// this process is killed, the reservation lapses, and a background process then demotes the
+/// resource and restores its options.
 pub(super) fn claim(
     context: Context<'_>,
     resource: &mut LockedResource<'_>,
@@ -63,10 +64,15 @@ pub(super) fn claim(
     reservation::make(context, resource, reserved)?;
     let attached = promote_under_fencing(resource, proof, dead_peers)
         .and_then(|()| store::connect(system, &backend.path, minor));
-    // A failed attachment is undone by a demotion. If that fails too, or this process has to stop,
-    // the reservation stays, so that the background process cleans up.
-    if context.should_stop() || (attached.is_err() && resource.demote().is_err()) {
+    // Wherever this returns early, the reservation stays, so that the background process cleans up.
+    if context.should_stop() {
         return attached;
+    }
+    if attached.is_err() {
+        let rollback = resource.demote();
+        if rollback.is_err() {
+            return attached;
+        }
     }
     match actions::restore_configured_options(system, resource.name()) {
         Ok(()) => reservation::end(resource, minor),
@@ -82,8 +88,8 @@ fn promote_under_fencing(
 ) -> Result<(), Message> {
     let system = resource.system;
     set_fencing(system, &resource.drbd, resource.name(), proof)?;
-    // The promotion is not retried. If another host has won the race, it may allow two Primaries
-    // again, and a second attempt would then succeed.
+    // Unlike `LockedResource::promote`, this promotion is not retried. If another host has won the
+    // race, it may allow two Primaries again, and a second attempt would then succeed.
     promote(system, &resource.drbd, resource.name(), proof)?;
     resource.refresh()?;
     check_promoted(system, &resource.drbd, &resource.replica, proof, dead_peers)

@@ -24,6 +24,9 @@ const LOCK_LIMIT: Duration = Duration::from_secs(20);
 /// How long qemu or udev may keep a device open.
 const CLOSING_TIME: Duration = Duration::from_secs(10);
 
+/// The wait before a change of the role is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
 /// A resource whose lock this process holds, with its state.
 pub(super) struct LockedResource<'a> {
     pub system: &'a dyn System,
@@ -54,7 +57,7 @@ impl<'a> LockedResource<'a> {
         if !drbd.read_errors.is_empty() {
             return Err(Message::plain(drbd.read_errors.join("; ")));
         }
-        let Some(resource) = drbd.replica_without_options(name) else {
+        let Some(snapshot) = drbd.replica_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(
                 match domu_config::find_unusable_resource(&used, &drbd.conf.unusable_resources) {
@@ -66,8 +69,8 @@ impl<'a> LockedResource<'a> {
         Ok(LockedResource {
             system,
             drbd,
-            configured: resource.configured,
-            replica: resource.replica,
+            configured: snapshot.configured,
+            replica: snapshot.replica,
             _lock: lock,
         })
     }
@@ -112,15 +115,16 @@ impl<'a> LockedResource<'a> {
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
     pub(crate) fn domu_being_started(&self) -> Option<DomuName> {
-        // The boot state names the domU, and its lock shows that the start is still going on.
-        // `remove` only changes the copy in memory.
-        let mut boot_state = autostart_files::try_boot_state(self.system).ok()?;
-        let domu = boot_state.options_to_restore.remove(self.name())?;
-        self.system.lock_holder(&domu_lock::lock_name(&domu))?;
-        Some(domu)
+        // A claim notes its domU for each resource whose options it has to restore. The domU's lock
+        // shows that the start is still going on.
+        let boot_state = autostart_files::try_boot_state(self.system).ok()?;
+        let domu = boot_state.options_to_restore.get(self.name())?;
+        let lock_holder = self.system.lock_holder(&domu_lock::lock_name(domu));
+        lock_holder.is_some().then(|| domu.clone())
     }
 
-    /// Promotes the resource and reads its state again.
+    /// Promotes the resource and reads its state again. It does without `drbdadm`, which would read
+    /// all of drbd.conf.
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
         let version = self.drbd.major_version;
         let version = version.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
@@ -138,6 +142,7 @@ impl<'a> LockedResource<'a> {
     }
 
     /// Reads the state of all resources again, for a decision that also looks at the others.
+    /// If this resource is gone, `replica` stays as it was.
     pub(super) fn refresh_all(&mut self) -> Result<(), Message> {
         self.drbd.replicas = self.drbd.query_replicas(self.system)?;
         if let Some(replica) = self.drbd.kernel_replica(self.name()) {
@@ -176,7 +181,8 @@ impl<'a> LockedResource<'a> {
             if !is_temporary || self.system.clock() >= until {
                 return Err(error.into());
             }
-            self.system.sleep_uninterrupted(Duration::from_millis(200));
+            // A signal must not leave the change half done.
+            self.system.sleep_uninterrupted(RETRY_INTERVAL);
         }
     }
 }

@@ -6,6 +6,8 @@
 //!
 //! Pacemaker passes the action as an argument and its parameters in `OCF_…` variables. This file
 //! reads them, calls the module for the action, and turns the result into an OCF exit code.
+//! It also has the two functions with which those modules use the state file. [`handler`] is not
+//! part of the agent: DRBD runs it.
 
 mod cluster;
 pub(crate) mod handler;
@@ -41,11 +43,13 @@ const HOST_CHECK_LEVEL: u64 = 10;
 #[repr(i32)]
 pub(crate) enum OcfExit {
     Success = 0,
+    /// `OCF_ERR_GENERIC`.
     Failed = 1,
-    /// This host cannot run the domU.
+    /// `OCF_ERR_ARGS`: this host cannot run the domU.
     Unusable = 2,
+    /// `OCF_ERR_UNIMPLEMENTED`.
     NoSuchAction = 3,
-    /// No host can run the domU.
+    /// `OCF_ERR_CONFIGURED`: no host can run the domU.
     Misconfigured = 6,
     NotRunning = 7,
 }
@@ -99,6 +103,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         context.console.say(To::Machine, META_DATA.trim_end());
         return OcfExit::Success as i32;
     }
+    // The steps and the progress are left out, as for a command without `-v`.
     let console = VerbosityFilter {
         console: context.console,
         verbosity: Verbosity::default(),
@@ -123,14 +128,15 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "stop" => stop::stop(context, &parameters),
         "monitor" | "status" => {
             let runs = monitor::monitor(context, &parameters);
-            // A note of old data says that a host's replica lacks writes. DRBD's handler removes it
-            // once it is obsolete, but cannot while the cluster is down. So that is done here, too.
+            // The cluster keeps a note while a host's replica lacks writes. DRBD's handler
+            // `after-resync-target` removes it, but cannot while the cluster is down. So obsolete
+            // notes are removed here, too.
             let _ = old_data::remove_obsolete_notes(context.system);
             if matches!(runs, Ok(true)) && parameters.is_recurring {
                 migrate::recover_in_background(context, &parameters.domu);
             }
             match runs {
-                // A probe that finds no domU is no failure.
+                // This is an answer, not an error. Pacemaker knows whether the domU should run.
                 Ok(false) => return OcfExit::NotRunning as i32,
                 Ok(true) => Ok(()),
                 Err(failure) => Err(failure),
@@ -144,6 +150,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
     };
     match ended {
         Ok(()) => OcfExit::Success as i32,
+        // `Usage` is mostly a fault in this host's files or setup, which another may not have.
         Err(why) if why.exit == Exit::Usage => fail(OcfExit::Unusable, &why.text()),
         Err(why) => fail(OcfExit::Failed, &why.text()),
     }

@@ -1,9 +1,18 @@
 //! Which hosts must be dead for a failover, and whether anything shows that one is not.
 //!
 //! A disk is *forced* if it has to be promoted although DRBD is not connected to all of its hosts.
-//! DRBD then cannot prevent a second Primary, so each *silent* host, one that is neither connected
-//! nor answers over ssh, must be declared dead. [`DeadHosts::check`] looks for signs of life from
-//! this host, and [`DeadHosts::check_witnesses`] in what the other hosts can reach.
+//! DRBD then cannot prevent a second Primary, so the failover relies on those hosts being dead.
+//! There are three sets of hosts:
+//!
+//! * The *missing* hosts have a forced disk, are not connected for it, and have not answered over
+//!   ssh. Any of them may be running the domU.
+//! * The *named* hosts are those of `--dead`.
+//! * The *declared* hosts are those that the failover takes for dead: the named ones, and at most
+//!   one more that is implied ([`DeadHosts::new`]).
+//!
+//! Each missing host must be declared, and no declared host may show a sign of life.
+//! [`DeadHosts::check`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
+//! what the other hosts can reach.
 
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
@@ -21,44 +30,46 @@ pub(super) struct DeadHosts<'a> {
     facts: &'a FailoverFacts<'a>,
     /// The disks that are not connected to all of their hosts, so that the start has to be forced.
     forced_disks: Vec<&'a DiskOnHost<'a>>,
-    /// The hosts that may run the domU, and have not answered.
-    silent_hosts: Vec<HostName>,
-    /// The hosts that the operator declares dead.
+    /// The hosts of those disks that are neither connected nor have answered.
+    missing_hosts: Vec<HostName>,
+    /// The hosts of `--dead`, and the one that is implied, if any.
     pub declared_hosts: Vec<HostName>,
 }
 
 impl<'a> DeadHosts<'a> {
-    /// Finds the hosts that the operator declares dead: those of `--dead`, and the host that ran
-    /// the domU. If that gives none and only one host is silent, it is that one.
+    /// Finds the missing and the declared hosts. Besides those of `--dead`, the host that last ran
+    /// the domU is implied. If that gives no host at all and only one is missing, that one is.
     ///
     /// A host is only implied if it was contacted and did not react. One for which this host has no
     /// address or no network was not really asked, so `--dead` must name it.
     pub(super) fn new(facts: &'a FailoverFacts<'a>, forced: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
         let forced_disks: Vec<_> = forced.iter().filter_map(|name| here.disk(name)).collect();
-        let mut silent_hosts = Vec::new();
+        let mut missing_hosts = Vec::new();
         for link in forced_disks.iter().flat_map(|disk| &disk.links) {
             for host in &link.hosts {
                 if !link.is_connected() && !fleet.has_answered(host) {
-                    add_host(&mut silent_hosts, host);
+                    add_host(&mut missing_hosts, host);
                 }
             }
         }
-        let mut hosts = facts.named_dead.to_vec();
-        match (facts.last_host(), &silent_hosts[..]) {
-            (Some(last), _) if was_contacted_in_vain(fleet, last) => add_host(&mut hosts, last),
-            // With `--dead` the operator has said who is dead, so silence alone implies no host.
-            (_, [only]) if hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
-                hosts.push(only.clone())
+        let mut declared_hosts = facts.named_dead.to_vec();
+        match (facts.last_host(), &missing_hosts[..]) {
+            (Some(last), _) if was_contacted_in_vain(fleet, last) => {
+                add_host(&mut declared_hosts, last)
             }
-            // Nothing is implied. `check` refuses if a silent host is left undeclared.
+            // With `--dead` the operator has said who is dead, so silence alone implies no host.
+            (_, [only]) if declared_hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
+                declared_hosts.push(only.clone())
+            }
+            // Nothing is implied. `check` refuses if a missing host is left undeclared.
             _ => {}
         }
         DeadHosts {
             facts,
             forced_disks,
-            silent_hosts,
-            declared_hosts: hosts,
+            missing_hosts,
+            declared_hosts,
         }
     }
 
@@ -73,28 +84,32 @@ impl<'a> DeadHosts<'a> {
         if self.forced_disks.is_empty() {
             return Ok(());
         }
-        self.check_none_is_only_cut_off()?;
+        self.check_answering_hosts_are_connected()?;
         self.check_none_responds()?;
         // A forced start also relies on the death of a host that was only implied.
         for host in &self.declared_hosts {
             check_no_answer_or_connection(fleet, host)?;
         }
-        // Every silent host may be running the domU, so each must be declared dead.
+        // Every missing host may be running the domU, so each must be declared dead.
         if let Some(host) = self
-            .silent_hosts
+            .missing_hosts
             .iter()
             .find(|host| !has_host(&self.declared_hosts, host))
         {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
-                silent: self.silent_hosts.clone(),
+                silent: self.missing_hosts.clone(),
             });
         }
-        self.check_all_could_be_asked()
+        for disk in &self.forced_disks {
+            check_lost_peers_have_names(disk)?;
+            self.check_floating_peer_was_asked(disk)?;
+        }
+        Ok(())
     }
 
     /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
-    fn check_none_is_only_cut_off(&self) -> Result<(), FailoverRefusal> {
+    fn check_answering_hosts_are_connected(&self) -> Result<(), FailoverRefusal> {
         for disk in &self.forced_disks {
             // The first of the hosts is this one.
             let others = &self.facts.domu.hosts[1..];
@@ -114,7 +129,8 @@ impl<'a> DeadHosts<'a> {
                 .forced_disks
                 .iter()
                 .all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
-            // Nor need one that has no disk of the domU, and that nothing names for it.
+            // Nor need a host that has nothing to do with the domU: it has none of its disks, and
+            // is not in its table entry, its state entry or `--dead`.
             let must_be_dead = !is_connected && self.facts.may_have_domu(host);
             if no_answer.may_have_responded() && must_be_dead {
                 return Err(FailoverRefusal::HostMayBeUp(
@@ -126,48 +142,20 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Refuses if a host that must be dead could not be asked at all, because drbd.conf does not
-    /// name it. There are two rules:
-    ///
-    /// * If a disk has lost several connections, each must lead to a host with a name. A single
-    ///   lost connection needs none: it is taken to lead to a host that is declared dead.
-    /// * A `floating` resource has only addresses, so at least one of the hosts that are declared
-    ///   dead must exist. Otherwise a mistyped name would pass for a silent host.
-    fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
-        let fleet = self.facts.fleet;
-        let known = fleet.here.known_hosts();
-        let exists = |host: &HostName| {
-            let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
-            // ssh fails in these two ways only after it has found an address for the name.
-            let has_address = matches!(
-                kind,
-                Some(NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork)
-            );
-            has_address || has_host(&known, host)
-        };
-        let names_an_existing_host = self.declared_hosts.iter().any(exists);
-        for disk in &self.forced_disks {
-            // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
-            let lost: Vec<_> = disk
-                .links
-                .iter()
-                .filter(|link| link.peer.is_some() && !link.is_connected())
-                .collect();
-            if let Some(link) = lost.iter().find(|link| link.hosts.is_empty())
-                && lost.len() > 1
-            {
-                let name = disk.name().clone();
-                return Err(FailoverRefusal::NamelessPeer(name, link.display_name()));
-            }
-            if !names_an_existing_host && disk.configured.is_some_and(ResourceConfig::is_floating) {
-                return Err(FailoverRefusal::FloatingPeerNotAsked(disk.name().clone()));
-            }
+    /// Refuses if the peer of a `floating` resource may never have been asked. drbd.conf has only
+    /// addresses for such a resource, so the declared names cannot be compared with it. At least
+    /// one of them must be a host that exists, or a mistyped name would pass for a dead host.
+    fn check_floating_peer_was_asked(&self, disk: &DiskOnHost<'_>) -> Result<(), FailoverRefusal> {
+        let is_floating = disk.configured.is_some_and(ResourceConfig::is_floating);
+        let exists = |host: &HostName| is_existing_host(self.facts.fleet, host);
+        if is_floating && !self.declared_hosts.iter().any(exists) {
+            return Err(FailoverRefusal::FloatingPeerNotAsked(disk.name().clone()));
         }
         Ok(())
     }
 
-    /// Whether the witnesses still have to be asked about one of the dead hosts. Only a forced
-    /// start needs them, and there are none if no other host has answered.
+    /// Whether the witnesses still have to be asked to probe one of the declared hosts. Only a
+    /// forced start needs them, and there are none if no other host has answered.
     pub(crate) fn lacks_probe_results(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced_disks.is_empty()
@@ -178,10 +166,10 @@ impl<'a> DeadHosts<'a> {
                 .any(|host| fleet.probe_results_for(host).next().is_none())
     }
 
-    /// Refuses if a witness can reach one of the dead hosts.
+    /// Refuses if a witness can reach one of the declared hosts.
     ///
     /// A witness that is up but cannot tell is a reason to refuse, too, unless `--dead` has named
-    /// all dead hosts. In that case its doubt is returned as a warning.
+    /// all declared hosts. In that case its doubt is returned as a warning.
     pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
         if self.forced_disks.is_empty() {
             return Ok(Vec::new());
@@ -206,6 +194,36 @@ impl<'a> DeadHosts<'a> {
         }
         Ok(warnings)
     }
+}
+
+/// Refuses if the disk has lost several connections, and drbd.conf names no host for one of them.
+/// That host could be neither asked nor matched with a declared one. A single lost connection needs
+/// no name: there is only one peer that the failover can be about.
+fn check_lost_peers_have_names(disk: &DiskOnHost<'_>) -> Result<(), FailoverRefusal> {
+    // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
+    let lost: Vec<_> = disk
+        .links
+        .iter()
+        .filter(|link| link.peer.is_some() && !link.is_connected())
+        .collect();
+    if let Some(link) = lost.iter().find(|link| link.hosts.is_empty())
+        && lost.len() > 1
+    {
+        let name = disk.name().clone();
+        return Err(FailoverRefusal::NamelessPeer(name, link.display_name()));
+    }
+    Ok(())
+}
+
+/// Whether there is a host of this name: ssh has found an address for it, or this host knows it.
+fn is_existing_host(fleet: &Fleet, host: &HostName) -> bool {
+    let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
+    // ssh fails in these two ways only after it has found an address for the name.
+    let has_address = matches!(
+        kind,
+        Some(NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork)
+    );
+    has_address || has_host(&fleet.here.known_hosts(), host)
 }
 
 /// Whether `host` did not react, although there is an address for it and a network to it.
@@ -279,8 +297,11 @@ fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRef
             },
         },
         _ => {
+            // The resource is down there. `drbdadm up` also connects it, so where that is not safe,
+            // other advice takes its place.
             let bring_up = Advice::Fix(format!("drbdadm up {resource}"));
-            let advice = connect::guard_adjust_advice(bring_up, disk.configured, None);
+            let running_replica = None;
+            let advice = connect::guard_adjust_advice(bring_up, disk.configured, running_replica);
             FailoverRefusal::ResourceDownElsewhere(host, resource, Box::new(advice))
         }
     }
@@ -290,6 +311,7 @@ fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRef
 /// peer (`floating`), any host that has the resource up may be that peer.
 fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
+        // DRBD 9 allows two replicas that are not meant to be connected to each other.
         Some(link) => link.has_connection && !link.is_connected(),
         None => {
             let has_disk = there

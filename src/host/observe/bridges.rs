@@ -39,6 +39,7 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
         return Interface::Internal;
     }
+    // This bounds the recursion. Whether such an interface leads out of this host stays unknown.
     if depth > MAX_NESTING_DEPTH {
         return Interface::Card { has_link: None };
     }
@@ -61,7 +62,8 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     }
 }
 
-/// Whether this is a name like `vif3.0`, qemu's `vif3.0-emu`, or xend's `tap3.0`.
+/// Whether this is a name like `vif3.0`, or xend's `tap3.0`. qemu's port has the name of the
+/// guest's port, whatever that is, with `-emu` added.
 fn is_named_by_xen(name: &str) -> bool {
     let numbers = name.strip_prefix("vif").or(name.strip_prefix("tap"));
     let numbers = numbers.and_then(|numbers| numbers.split_once('.'));
@@ -98,8 +100,9 @@ fn stp_delay(system: &dyn System, name: &str) -> u32 {
     if read_numeric_attribute(system, name, "bridge/stp_state") != Some(KERNEL_STP) {
         return 0;
     }
-    // Twice the delay, divided by 100.
-    read_numeric_attribute(system, name, "bridge/forward_delay").map_or(0, |delay| delay / 50)
+    let hundredths = read_numeric_attribute(system, name, "bridge/forward_delay").unwrap_or(0);
+    // Twice the delay, in seconds: 2 * hundredths / 100.
+    hundredths / 50
 }
 
 /// The names in the interface's folder in sysfs.

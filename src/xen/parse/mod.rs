@@ -1,4 +1,4 @@
-//! Parsers of the output of `xl` and `xm`.
+//! Parsers of the output of `xl` and `xm`. This file has what the parsers share.
 //!
 //! In a list of domains or disks, a line that is not understood is always an error. If it were
 //! skipped, its domU would seem to be stopped and could be started a second time.
@@ -25,6 +25,7 @@ pub type UnparsedOutput = String;
 /// Quotes what was not understood. The quote ends before a password, which a domU's config may
 /// have.
 pub(crate) fn quote_unparsed(part: &str) -> UnparsedOutput {
+    // `passw` begins both `password` and `passwd`, as in `vncpasswd`.
     let harmless = part.split_inclusive("passw").next().unwrap_or_default();
     format!("{:?}", shortened(harmless, 200))
 }
@@ -45,6 +46,7 @@ pub struct StoredDomainConfig {
     pub disks: Vec<DomainDisk>,
     /// The bridges of Dom0 that its network cards need.
     pub bridges: Vec<String>,
+    /// What else it needs on a host, such as files, PCI devices and a CPU pool.
     pub needs: Needs,
 }
 
@@ -58,9 +60,12 @@ fn script_name(script: &str) -> Option<String> {
 /// Adds the bridge that a network card needs in Dom0. With a backend in a driver domain, or a
 /// script that routes, it needs none.
 fn add_bridge(bridges: &mut Vec<String>, bridge: &str, script: &str, backend: &str) {
+    let is_backend_in_dom0 = matches!(backend, "" | "0" | "Domain-0");
+    if !is_backend_in_dom0 {
+        return;
+    }
     let script = script.rsplit('/').next().unwrap_or_default();
     let bridge = match script {
-        _ if !matches!(backend, "" | "0" | "Domain-0") => return,
         "vif-openvswitch" => open_vswitch_bridge(bridge),
         _ if script.is_empty() || script.starts_with("vif-bridge") => bridge,
         _ => return,

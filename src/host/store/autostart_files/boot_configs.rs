@@ -1,0 +1,130 @@
+//! Finds the configs that start at boot on this host: those in [`FOLDER`], and those of domUs that
+//! have come here from another host.
+
+use super::FOLDER;
+use super::planned_start::{PlannedStart, plan_start, plan_starts};
+use crate::core::domu_config;
+use crate::core::file_error::printable;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::placement::AtBoot;
+use crate::core::standby::selection::start_order;
+use crate::host::observe::inspect::HostState;
+use crate::msg;
+use crate::system::System;
+use crate::xen::ConfigError;
+use std::collections::{BTreeSet, HashMap};
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// The name of a config, with the start that it describes, or the error in it. The name is the file
+/// name for a config in [`FOLDER`], and the whole path for any other.
+pub(crate) type NamedConfig = (String, Result<PlannedStart, ConfigError>);
+
+/// Reads all configs that start at boot: first those in the folder, in the order of their names,
+/// and then the others. Backup files of editors and packages are left out. A missing folder counts
+/// as empty.
+pub(crate) fn configs(
+    system: &dyn System,
+    host_state: &HostState,
+) -> Result<Vec<NamedConfig>, Message> {
+    let files = config_file_names(system)?;
+    let paths = files.iter().map(|file| format!("{FOLDER}/{file}"));
+    let mut found = plan_starts(system, host_state, paths.collect());
+    // If two files define the same domU, the first one is used, and the second one is an error.
+    let mut path_by_domu: HashMap<DomuName, String> = HashMap::new();
+    for planned in &mut found {
+        let Ok(start) = planned else { continue };
+        if let Some(path) = path_by_domu.get(&start.domu) {
+            let why = format!("{} is defined by {path} already", start.domu);
+            *planned = Err(ConfigError::Refused(vec![why]));
+        } else {
+            path_by_domu.insert(start.domu.clone(), start.path.clone());
+        }
+    }
+    let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
+    for path in other_boot_configs(system, host_state, &path_by_domu) {
+        let planned = plan_start(system, host_state, &path);
+        configs.push((path, planned));
+    }
+    Ok(configs)
+}
+
+/// The paths of the configs outside the folder that start at boot: those of domUs that were taken
+/// over, are visiting, or have their new home here. They are in the order in which their homes
+/// would start them.
+fn other_boot_configs(
+    system: &dyn System,
+    host_state: &HostState,
+    in_folder: &HashMap<DomuName, String>,
+) -> Vec<String> {
+    let lists = host_state.received_lists(system);
+    let mut domus: BTreeSet<&DomuName> = host_state.taken_over(system).keys().collect();
+    // A domU in a peer's list is visiting if it is in the state file here, and has its new home
+    // here if it is in the table.
+    for domu in lists.values().flat_map(|list| list.domus.keys()) {
+        if host_state.status_file.state_entry(domu).is_some()
+            || host_state.table.entry(domu).is_some()
+        {
+            domus.insert(domu);
+        }
+    }
+    let mut found = Vec::new();
+    for domu in domus {
+        if in_folder.contains_key(domu) {
+            continue;
+        }
+        let (Some(config), _disks) = host_state.find_config(system, domu) else {
+            continue;
+        };
+        if config.path.starts_with(FOLDER) {
+            continue;
+        }
+        let at_boot = host_state
+            .placement(system, domu, Some(&config.path))
+            .at_boot;
+        if at_boot != AtBoot::No {
+            // The order goes by the name of the config file in the peers' lists. A domU that is in
+            // none of them is sorted by its own name.
+            let name_if_unlisted = domu.as_str();
+            found.push((start_order(lists, domu, name_if_unlisted), config.path));
+        }
+    }
+    found.sort();
+    found.into_iter().map(|(_, path)| path).collect()
+}
+
+/// The names of the config files in the folder.
+pub(crate) fn config_file_names(system: &dyn System) -> Result<Vec<String>, Message> {
+    Ok(all_names(system)?
+        .into_iter()
+        .filter(|name| why_ignored(system, name).is_none())
+        .collect())
+}
+
+/// The other files in the folder, and why they are not configs. The list is empty if the folder
+/// cannot be read, because [`config_file_names`] has reported that error already.
+pub(crate) fn ignored_files(system: &dyn System) -> Vec<(String, &'static str)> {
+    let names = all_names(system).unwrap_or_default();
+    names
+        .into_iter()
+        .filter_map(|name| why_ignored(system, &name).map(|why| (printable(&name), why)))
+        .collect()
+}
+
+fn all_names(system: &dyn System) -> Result<Vec<String>, Message> {
+    match system.list(Path::new(FOLDER)) {
+        Ok(names) => Ok(names),
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(why) => Err(msg!("{}: {}", FOLDER, why)),
+    }
+}
+
+/// Why this name in the folder is not a config. `None`: it is one.
+fn why_ignored(system: &dyn System, name: &str) -> Option<&'static str> {
+    if !domu_config::is_config_file_name(name) {
+        return Some("its name is that of a backup");
+    }
+    let is_folder = system.list(Path::new(&format!("{FOLDER}/{name}"))).is_ok();
+    is_folder.then_some("a folder")
+}
