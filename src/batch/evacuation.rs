@@ -19,10 +19,10 @@ use crate::host::store::shutdown_mark;
 use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How often a migration to one host may fail although nothing is seen to be in its way.
+/// After this many failures that no delay explains, a domU is not sent to the same host again.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// How often each migration has failed, by its domU and its target.
+/// How many times each migration has failed, by its domU and its target.
 #[derive(Default)]
 struct FailedAttempts(BTreeMap<(DomuName, HostName), u32>);
 
@@ -62,6 +62,7 @@ impl BatchRun<'_> {
         progress: &mut BatchProgress<'_>,
     ) -> CommandResult<()> {
         let context = self.context;
+        // The inspections are repeated, and would print the same warnings each time.
         let console = PrintOnce::new(context.console);
         let without_repeats = Context {
             console: &console,
@@ -91,54 +92,43 @@ impl BatchRun<'_> {
         failed: &mut FailedAttempts,
         progress: &mut BatchProgress<'_>,
     ) -> CommandResult<Option<BatchPlan>> {
-        // This call has slept at least once, so a migration that has failed may be repeated.
+        // A failed migration is repeated only after a pause.
         let mut has_paused = false;
-        // The previous inspection found nothing to do or to wait for.
-        let mut was_hopeless = false;
+        let mut has_just_found_nothing = false;
         while !context.should_stop() {
             let remaining = retry_inspection(context, || self.inspect_remaining(context))?;
             let Some(candidates) = remaining else {
                 break;
             };
-            // A host that was not tried yet is better than a second attempt, so this plan leaves
-            // out the migrations that were tried. One that cannot end before the deadline waits for
-            // all that can, including second attempts.
-            let mut first_attempts = candidates.plan(&self.tried_migrations);
-            candidates.postpone_too_slow(&mut first_attempts, &failed.given_up());
+
+            // A host that was not tried yet is better than a second attempt.
+            let first_attempts = plan_without(&candidates, &self.tried_migrations, failed);
             if !first_attempts.moves.is_empty() {
                 return Ok(Some(first_attempts));
             }
-            // Second attempts and waiting need a deadline to end them.
+
+            // Only second attempts and waiting are left, and they need a deadline to end them.
             if context.deadline.is_none() {
                 break;
             }
-            for delay in &candidates.delays {
-                failed.forget_explained_by(delay);
-                context.warn(msg!(
-                    "{}: retrying until the deadline: {}",
-                    delay.domu,
-                    delay.why
-                ));
-            }
-            // This plan leaves out only the migrations that have failed too often.
-            let mut retries = candidates.plan(&failed.given_up());
-            candidates.postpone_too_slow(&mut retries, &failed.given_up());
-            // A migration is repeated only after a pause.
+            note_delays(context, &candidates, failed);
+            let retries = plan_without(&candidates, &failed.given_up(), failed);
             if has_paused && !retries.moves.is_empty() {
                 return Ok(Some(retries));
             }
             progress.result.update_reasons(&retries.blocked_domus);
-            // Give up only if two inspections in a row find nothing to do or to wait for. One can
-            // be wrong, because the hosts are not inspected at the same moment.
-            let is_hopeless = retries.moves.is_empty() && candidates.delays.is_empty();
-            if is_hopeless && was_hopeless {
-                break;
-            }
-            was_hopeless = is_hopeless;
-            // The inspection that confirms a hopeless one follows without a pause.
-            if !is_hopeless {
+
+            let is_worth_waiting = !retries.moves.is_empty() || !candidates.delays.is_empty();
+            if is_worth_waiting {
                 context.sleep(INSPECTION_INTERVAL);
                 has_paused = true;
+                has_just_found_nothing = false;
+            } else if has_just_found_nothing {
+                break;
+            } else {
+                // One inspection can be wrong, because the hosts are not inspected at the same
+                // moment. So a second one, which follows at once, has to confirm it.
+                has_just_found_nothing = true;
             }
         }
         Ok(None)
@@ -161,11 +151,36 @@ impl BatchRun<'_> {
         self.inspect(&domus).map(Some).map_err(inspection_failure)
     }
 
-    /// Whether the domU is still here, or is not known to have arrived: its migration from here has
-    /// no recorded end.
+    /// Whether the domU still has a domain here, or its migration from here has no recorded end.
     fn has_to_leave(&self, domu: &DomuName) -> bool {
         let entry = self.here.status_file.state_entry(domu);
         self.here.has_domain(domu)
             || entry.is_some_and(|entry| entry.state == MigrationState::Leaving)
+    }
+}
+
+/// Plans the migrations of the candidates, except those in `left_out`.
+///
+/// A migration that is too slow to end before the deadline comes last. It is kept out of the plan
+/// while a faster one is still to come, even as a second attempt or after a delay.
+fn plan_without(
+    candidates: &Candidates,
+    left_out: &BTreeSet<(DomuName, HostName)>,
+    failed: &FailedAttempts,
+) -> BatchPlan {
+    let mut plan = candidates.plan(left_out);
+    candidates.postpone_too_slow(&mut plan, &failed.given_up());
+    plan
+}
+
+/// Warns of each delayed migration, and no longer holds its earlier failures against it.
+fn note_delays(context: Context<'_>, candidates: &Candidates, failed: &mut FailedAttempts) {
+    for delay in &candidates.delays {
+        failed.forget_explained_by(delay);
+        context.warn(msg!(
+            "{}: retrying until the deadline: {}",
+            delay.domu,
+            delay.why
+        ));
     }
 }

@@ -11,6 +11,7 @@ pub struct LockHolder {
     /// What the process has written into the lock file: `xen-migrate recover web`.
     pub purpose: String,
     pub pid: Option<u32>,
+    /// When it took the lock, as the lock file has it: `2026-01-01T03:00:00Z`.
     pub since: Option<String>,
     pub state: LockHolderState,
 }
@@ -46,7 +47,8 @@ impl LockHolder {
         }
     }
 
-    /// Whether the process evacuates this host because the host shuts down.
+    /// Whether the process evacuates this host because the host shuts down. This is for a lock of
+    /// this host: in the sentence of a peer, the pid follows the purpose.
     pub(crate) fn evacuates_for_shutdown(&self) -> bool {
         self.purpose.ends_with(SHUTDOWN_PURPOSE_SUFFIX)
     }
@@ -58,8 +60,9 @@ impl LockHolder {
             && verbs.iter().any(|verb| self.purpose.starts_with(verb))
     }
 
-    /// Whether the process holds the domU's lock while it waits for a peer, which in turn asks this
-    /// host for steps. Released versions write the same purposes.
+    /// Whether the process is a `reverse` or a `recover`. These hold the domU's lock while a peer
+    /// works for them, so the lock must not keep out that peer's requests. Released versions write
+    /// the same purposes.
     pub(crate) fn waits_for_peer(&self) -> bool {
         ["xen-migrate reverse ", "xen-migrate recover "]
             .iter()

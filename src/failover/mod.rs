@@ -78,14 +78,16 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         }
         (DomuArgument::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
-            // `failover ALL` passes this hidden option to the process that it runs for each domU.
-            let cause = if args.only_up_to_date {
+            // `failover ALL` runs a process for each domU, and marks it with this hidden option.
+            let is_part_of_failover_all = args.only_up_to_date;
+            let cause = if is_part_of_failover_all {
                 StartCause::FailoverOfHost
             } else {
                 StartCause::Failover
             };
             let exit = one::run(context, domu, args, cause)?;
-            if cause == StartCause::Failover {
+            // `failover ALL` warns once for all its domUs.
+            if !is_part_of_failover_all {
                 warn_of_maintenance(context);
             }
             Ok(exit)
@@ -147,6 +149,7 @@ pub(crate) fn start_after_fencing(
         console: &console,
         ..context
     };
+    // No operator is there to confirm anything, or to accept old data.
     let args = FailoverArgs {
         which: DomuArgument::Domu(domu.clone()),
         reason: "the cluster has fenced its host".to_string(),

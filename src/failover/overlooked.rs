@@ -24,9 +24,9 @@ use crate::peer::ssh;
 use crate::system::To;
 use std::cell::LazyCell;
 
-/// Prints the reports of this module, except that on broken configs, and returns whether a domU may
-/// be down. `known` has the domUs that the failover has chosen from: those of the fleet, without
-/// those of `--except`.
+/// Prints all reports of this module but [`report_broken_configs`], which follows after the starts.
+/// `known` has the domUs that the failover has chosen from: those of the fleet, without those of
+/// `--except`.
 pub(super) fn report_overlooked_domus(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -36,9 +36,9 @@ pub(super) fn report_overlooked_domus(
 ) -> bool {
     let mut may_be_down = report_incomplete_answers(context, fleet, dead);
     may_be_down |= report_down_resources(context, args, fleet, dead, known);
-    may_be_down |= report_unnamed_peers(context, dead, known);
+    may_be_down |= report_floating_peers(context, dead, known);
     warn_of_unused_resources(context, fleet, dead);
-    warn_of_unnamed_volumes(context, &fleet.here, dead);
+    warn_of_unused_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
     may_be_down
 }
@@ -88,9 +88,9 @@ fn report_down_resources(
     may_be_down
 }
 
-/// Names the domUs whose lost peer has no name, and returns whether there is one. That peer may be
-/// the dead host, or one that still runs the domU.
-fn report_unnamed_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
+/// Reports the domUs that have lost the peer of a `floating` resource, which drbd.conf knows only
+/// by its address. That peer may be the dead host, or one that still runs the domU.
+fn report_floating_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
     let mut may_be_down = false;
     for domu in domus.iter().filter(|domu| domu.may_be_orphan_of(dead)) {
         let text = msg!(
@@ -117,11 +117,11 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
     let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
     let mut may_be_down = false;
     for host in fleet.inventories() {
-        // The read errors of another host do not matter if its drbd.conf shows that it has no
-        // resource with the dead hosts.
-        let is_unaffected =
-            !host.configured.is_empty() && resources_mirrored_with(host, dead).is_empty();
-        if host.host == fleet.here.host || !is_unaffected {
+        // The read errors of another host matter only if it may have a resource with the dead
+        // hosts. Without its drbd.conf, that cannot be ruled out.
+        let may_be_affected =
+            host.configured.is_empty() || !resources_mirrored_with(host, dead).is_empty();
+        if host.host == fleet.here.host || may_be_affected {
             for what in &host.read_errors {
                 print(msg!("{}: {}", host.host, what));
                 may_be_down = true;
@@ -131,8 +131,8 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
     for (host, no_answer) in fleet.up_without_answer() {
         if !has_host(dead, host) {
             print(no_answer.describe_with_host(host));
-            // A host without a migration key never hears from the others, so for it a missing
-            // answer does not make the result incomplete.
+            // Without a migration key this host never hears from the others. Then a missing answer
+            // is normal, and does not make the result incomplete.
             may_be_down |= ssh::has_key(context.system, &fleet.here.host);
         }
     }
@@ -164,8 +164,10 @@ pub(super) fn stopped_on_purpose_message(
     msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
-/// Reports a domU whose resource is down, and returns whether it should run. The disk may lack the
-/// last writes. Without fencing, DRBD will still call it UpToDate, so this is the only warning.
+/// Reports a domU whose resource `name` is down on `host`, and returns whether it should run.
+///
+/// A resource that is down has not been mirrored, so it may lack the last writes of the dead host.
+/// Without fencing, DRBD will call it UpToDate once it is up, so this is the only warning.
 fn report_resource_down(
     context: Context<'_>,
     fleet: &Fleet,
@@ -184,6 +186,7 @@ fn report_resource_down(
         return false;
     }
     let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+    // The operator can bring the resource up, if they accept the loss of those writes.
     let up = Advice::If(
         msg!("the last writes may be lost"),
         format!("drbdadm up {name}"),
@@ -193,6 +196,7 @@ fn report_resource_down(
         .into_iter()
         .flat_map(|inventory| &inventory.configured);
     let file = files.find(|file| file.resource == *name);
+    // `drbdadm up` also connects. Where that is not safe, other advice takes its place.
     let up = connect::guard_adjust_advice(up, file, None)
         .on(host)
         .as_seen_from(&fleet.here.host);
@@ -243,12 +247,14 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
 
 /// Warns of the logical volumes on a shared resource that no config names. There is no such warning
 /// for disk images, because they cannot be told from other files.
-fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
+fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
     // A shared resource is Primary on two hosts, so drbd.conf must allow that.
     let allows_two_primaries = |name: &&ResourceName| {
         let mut files = here.configured.iter();
         files.any(|file| file.resource == **name && file.options.two_primaries)
     };
+    // This host is inspected again only if it has such a resource. If that fails, the warning is
+    // left out.
     let host_state = LazyCell::new(|| session::host_state(context));
     for name in resources_mirrored_with(here, dead)
         .into_iter()
@@ -273,23 +279,29 @@ pub(super) fn report_broken_configs(
     args: &FailoverArgs,
     this_host: HostStateCache,
 ) -> bool {
-    let inspected = this_host
-        .inspect(context.system)
-        .map_err(|error| error.message_after_changes())
-        .and_then(|here| Ok((autostart_files::configs(context.system, &here)?, here)));
-    let (configs, here) = match inspected {
-        Ok(inspected) => inspected,
+    let cannot_check = |why: Message| {
+        context.err(msg!(
+            "Other domUs may be down: the configs here cannot be checked.\n  {}",
+            why
+        ));
+    };
+    let here = match this_host.inspect(context.system) {
+        Ok(here) => here,
+        Err(error) => {
+            cannot_check(error.message_after_changes());
+            return true;
+        }
+    };
+    let boot_configs = match autostart_files::configs(context.system, &here) {
+        Ok(configs) => configs,
         Err(why) => {
-            context.err(msg!(
-                "Other domUs may be down: the configs here cannot be checked.\n  {}",
-                why
-            ));
+            cannot_check(why);
             return true;
         }
     };
     let mut may_be_down = false;
-    for (file, planned) in configs {
-        if let Err(why) = planned {
+    for (file, parsed) in boot_configs {
+        if let Err(why) = parsed {
             context.err(msg!(
                 "The domU of {} may be down, and cannot be started:\n  {}",
                 file,
@@ -298,6 +310,7 @@ pub(super) fn report_broken_configs(
             may_be_down = true;
         }
     }
+    // These configs are valid, but a disk is not there, or only one host at a time can use it.
     let marks = placement::marks(context.system);
     for (domu, why) in here.domus_with_unusable_disk(context.system) {
         if args.except.contains(domu) {

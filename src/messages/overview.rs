@@ -9,7 +9,7 @@ use clap::Command;
 /// How many lines `-h` shows of the text below the options: the heading and four examples.
 const EXAMPLE_LINES: usize = 5;
 
-/// The beginning of both forms, as a template of clap.
+/// The beginning of both `--help` and `-h`, as a template of clap.
 const HEAD: &str = "{about}\n\n{usage-heading} {usage}\n\n";
 
 /// The command with the help of `--help`: each verb with its description, then all options.
@@ -54,8 +54,8 @@ pub(crate) fn with_short_help(
         template += &format!("{heading:width$}  {}\n", verbs.join(", "));
     }
     template += "\n";
-    let below = command.get_after_help().cloned().unwrap_or_default();
-    for line in below.to_string().lines().take(EXAMPLE_LINES) {
+    let examples = command.get_after_help().cloned().unwrap_or_default();
+    for line in examples.to_string().lines().take(EXAMPLE_LINES) {
         template += &format!("{line}\n");
     }
     template += &format!("\n{}", more_help_line(&applet, language));

@@ -55,7 +55,8 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     }
 }
 
-/// The handler `fence-peer`: checks the lost peer again and again until it can answer DRBD.
+/// The handler `fence-peer`: checks the lost peer again and again, until there is an answer for
+/// DRBD.
 fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
@@ -64,7 +65,8 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     loop {
         let inspected = inspect_and_outdate_peer(context, &us, resource, began_at, noted_at)?;
         let Some((peer, mut lost)) = inspected else {
-            // Nobody is lost any more. Any other answer would declare one host's data to be bad.
+            // Nobody is lost any more. `Unknown` is the only answer that declares neither host's
+            // data to be bad.
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
@@ -77,8 +79,8 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
             }
         }
-        // After a note, the next step is decided at once. Another inspection would keep the guest
-        // waiting for ssh to a dead host.
+        // A new note may change the step, so it is decided again, without another inspection. That
+        // would keep the guest waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
             let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
             system.log(&text);
@@ -94,7 +96,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
 /// and up to date, this also asks the peer to mark its data as outdated.
 ///
 /// `began_at` is when the handler started, and `noted_at` when it noted in the cluster that the
-/// peer's data is old.
+/// peer's data is outdated.
 fn inspect_and_outdate_peer(
     context: Context<'_>,
     us: &HostName,
@@ -134,11 +136,11 @@ fn inspect_and_outdate_peer(
     if let Err(why) = &peer_data {
         system.log(&format!("{resource}: {}", why.reason()));
     }
-    let is_noted_old = || {
+    let is_noted_outdated = || {
         let notes = old_data::read_notes(system);
         match notes {
             Ok(notes) => old_data::find_note(&notes, us, resource).is_some(),
-            // If the notes cannot be read, any data may be old.
+            // If the notes cannot be read, any data may be outdated.
             Err(_) => true,
         }
     };
@@ -151,7 +153,7 @@ fn inspect_and_outdate_peer(
         peer_data: peer_data.ok(),
         cluster: cluster::view_of_host(system, &peer),
         // Notes do not count for a Primary: its data has been chosen since they were written.
-        is_noted_outdated_here: !is_primary && is_noted_old(),
+        is_noted_outdated_here: !is_primary && is_noted_outdated(),
         waited: now.saturating_sub(began_at),
         outdated_note_age: noted_at.map(|at| now.saturating_sub(at)),
     };

@@ -21,8 +21,9 @@ use std::time::Duration;
 /// The file with the keys of the problems that were reported, one on each line.
 const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 
-/// Marks the key of a problem that was not found any more, in a run that might have missed it. If
-/// the problem is found again, it is reported again.
+/// Marks the key of a problem that was not found any more, but in a run that might have missed it.
+/// The key stays in the file, so that a later run can report the problem as resolved. If the
+/// problem is found again instead, it is reported again.
 const MAYBE_RESOLVED_PREFIX: &str = "? ";
 
 /// Runs `program` if there is something to report, and then saves which problems have been
@@ -113,7 +114,7 @@ fn would_be_found(
     if entries.any(|entry| entry.severity == Severity::Unknown) {
         return false;
     }
-    // `Undecided` is the exit code for a domU that runs twice, and may hide an unreachable host.
+    // If a domU runs twice, the exit code is `Undecided`, whether or not all hosts have answered.
     if matches!(exit, Exit::Unreachable | Exit::Undecided) {
         return false;
     }
@@ -125,9 +126,9 @@ fn would_be_found(
                 | DomuState::ReachedOnlyByOthers
                 | DomuState::Unknown
         ),
-        // "DRBD" is the subject of shared resources, and of those without a known domU. One of the
-        // latter may by now be listed under a domU, so its problem is not over while any domU lacks
-        // a peer.
+        // The problems of shared resources have the subject "DRBD", and so do those of a resource
+        // whose domU is not known. If that domU has become known since, the same problem now shows
+        // under its name. So it is not taken to be over while any domU lacks a peer.
         None if subject == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
         // Any other subject is sure to be looked at only if no domUs were named.
         None => args.domus.iter().all(|word| word == "ALL"),
@@ -172,6 +173,7 @@ fn without_figures(text: &str) -> String {
 /// Whether a word is a number or a time, like `12,`, `(53%)`, `30s` or `2026-01-01T03:00:00Z`.
 fn is_figure(word: &str) -> bool {
     let word = word.trim_matches(|c: char| !c.is_alphanumeric());
+    // `T` and `Z` are the letters of a timestamp, and `s` stands for seconds.
     word.starts_with(|c: char| c.is_ascii_digit())
         && word
             .chars()

@@ -19,6 +19,7 @@ use crate::system::To;
 /// The problems that `status` has found, and the domUs of its table.
 #[derive(Default)]
 pub(super) struct ProblemReport {
+    /// The problems that are printed below the table.
     pub entries: Vec<Diagnostic>,
     /// The indexes of the entries that one `rebalance` solves.
     solved_by_rebalance: Vec<usize>,
@@ -82,6 +83,7 @@ impl ProblemReport {
             {
                 continue;
             }
+            // The domU runs on another host than its home, and no migration took it there.
             if found.problem == Problem::StartedElsewhere {
                 self.solved_by_rebalance.push(self.entries.len());
             }

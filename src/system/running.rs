@@ -2,7 +2,7 @@
 //!
 //! A caller starts a [`ChildProgram`], and then repeats [`wait_for`], [`ChildProgram::read`] and
 //! [`ChildProgram::status`] until it has ended. Reading never blocks, so one thread can follow
-//! several programs. This is used for all programs but the receiving `xl` (`relay.rs`).
+//! several programs. Only the `xl` that receives a migration is run in another way, by `relay.rs`.
 
 use crate::system::files::FileInFolder;
 use crate::system::process::{self, POLL_INTERVAL};
@@ -21,8 +21,9 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-/// The most output that is kept, in bytes. A program that prints more is ended, or only the end of
-/// its text is kept. `drbdsetup` or `xl list` on a large host print some hundred KiB.
+/// The most output that is kept, in bytes. A program that prints more is ended, except that
+/// `watch.rs` drops the older text of a long one such as `xl migrate`. `drbdsetup` or `xl list` on
+/// a large host print some hundred KiB.
 pub(crate) const MAX_OUTPUT_BYTES: usize = 16 * 1024 * 1024;
 
 /// The length at which a text without a line end counts as a line.
@@ -35,7 +36,7 @@ const TAIL_BYTES: usize = 2048;
 pub(crate) struct ChildProgram {
     call: Call,
     child: Child,
-    /// A pidfd, which becomes readable when the program ends. `None` if there is none to be had.
+    /// A pidfd, which becomes readable when the program ends. `None` if none could be opened.
     exit_fd: Option<OwnedFd>,
     pub(crate) out: CapturedOutput,
     /// Standard error, or both outputs if they go to a log.

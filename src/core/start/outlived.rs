@@ -5,8 +5,9 @@
 //! newer data. It does not if the guest has *outlived* it: the guest ran here while the peer was
 //! connected and had already lost its disk.
 //!
-//! When such a guest ends, this host saves an [`OutlivedDisk`]. That record has DRBD's bitmap UUIDs
-//! for the peer, which a resync replaces, so it holds only for this one failure. It does not
+//! When such a guest ends, `host/outlived_disks.rs` saves an [`OutlivedDisk`], with DRBD's bitmap
+//! UUIDs for the peer. It passes the record to a later start only if DRBD still shows the same
+//! UUIDs. A resync replaces them, so the record holds only for this one failure. It does not
 //! outlast a boot, because the peer may have taken over while this host was down.
 
 use crate::core::dead_host::BitmapUuids;
@@ -32,6 +33,7 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     let [peer] = &replica.peers[..] else {
         return None;
     };
+    // A `client` has no disk on purpose, and so has lost none.
     let has_lost_its_disks = peer.connection == Connection::Connected
         && peer.role == Role::Secondary
         && !peer.volumes.is_empty()
@@ -42,33 +44,36 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     (has_lost_its_disks && replica.is_up_to_date()).then_some(peer)
 }
 
-/// Whether the peer's failed disk is known to be older than the disk here.
-///
-/// The record alone does not prove that. While the link was cut, the disk may have worked again and
-/// been used for a failover. The peer would then have noted the data here as abandoned, so it has
-/// to answer, and must have no such note.
+/// Whether the peer's failed disk counts as older than the disk here. That needs a record of it,
+/// and the peer's word that it has not gone on without this host since.
 pub(super) fn is_peer_disk_older(
     facts: &StartFacts<'_>,
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> bool {
     let name = &replica.resource;
-    let noted = facts
+    let outlived = facts
         .outlived_peer_disks
         .iter()
         .find(|outlived| outlived.resource == *name);
-    let (Some(noted), Some(peer)) = (noted, peer_without_disk(replica)) else {
+    let (Some(outlived), Some(peer)) = (outlived, peer_without_disk(replica)) else {
         return false;
     };
-    // The gate decides twice. The first time, without answers, it only finds out whether it is
-    // worth asking the peer.
+    // The gate's preview has no answers yet. It assumes the best, so that the start goes on to ask
+    // the peer. The gate then decides again, with the answer.
     if !facts.answers.were_asked {
         return true;
     }
+    // While the link was cut, the peer's disk may have worked again and been used for a failover.
+    // The peer would then have noted the data here as abandoned. Without its notes, that cannot be
+    // ruled out.
     let there = absent::answer_of(facts, &DrbdLink::of(peer, Some(configured)));
     let Some(notes) = there.and_then(|snapshot| snapshot.notes.as_ref()) else {
         return false;
     };
-    let mut abandoned = notes.abandoned.iter();
-    !abandoned.any(|old| old.resource == *name && old.uuids == noted.bitmap_uuids)
+    let has_abandoned_our_data = notes
+        .abandoned
+        .iter()
+        .any(|old| old.resource == *name && old.uuids == outlived.bitmap_uuids);
+    !has_abandoned_our_data
 }

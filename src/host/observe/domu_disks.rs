@@ -5,6 +5,13 @@
 //! A disk either is a resource (`DiskSnapshot::resource`), or lies on top of resources, as a
 //! logical volume on a shared resource does (`DiskSnapshot::stack`). A disk is *absent* if its path
 //! does not exist, like a volume that is not active. Then its resources can only be guessed.
+//!
+//! A [`DrbdUse`] is what the name of a disk alone says about DRBD, as in `drbd:r0` or `/dev/drbd1`.
+//! It is `Plain` for a path that does not look like DRBD.
+//!
+//! A disk whose name cannot be resolved to a resource is treated in three ways. For a running
+//! domain it is a read error (`running_disks`), for a start an obstacle (`check_disk_for_start`),
+//! and for a config that is only listed it is no error (`disks_of_config`).
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::{self, DrbdUse};
@@ -35,11 +42,11 @@ impl HostState {
         };
         let mut snapshots = Vec::new();
         for disk in disks {
-            let used = disk.drbd_use().unwrap_or_else(|why| {
+            let drbd_use = disk.drbd_use().unwrap_or_else(|why| {
                 note_error(disk, why);
                 DrbdUse::Plain(disk.target.clone())
             });
-            let resource = self.resource(&used).unwrap_or_else(|why| {
+            let resource = self.resource(&drbd_use).unwrap_or_else(|why| {
                 // If drbd.conf could not be read, `read_errors` says that already.
                 if self.drbd.read_errors.is_empty() {
                     note_error(disk, why);
@@ -78,15 +85,16 @@ impl HostState {
         disks: &[DomainDisk],
     ) -> Vec<DiskSnapshot> {
         let observed = |disk: &DomainDisk| {
-            let used = disk.drbd_use().ok()?;
-            let resource = domu_config::resolve_resource(&used, &self.drbd.conf.resources);
-            Some(self.disk_snapshot(system, disk, resource.unwrap_or_default()))
+            let drbd_use = disk.drbd_use().ok()?;
+            let resource = domu_config::resolve_resource(&drbd_use, &self.drbd.conf.resources);
+            Some(self.disk_snapshot(system, disk, resource.ok().flatten()))
         };
         disks.iter().filter_map(observed).collect()
     }
 
-    /// Notes for each disk that is not there on which shared resources it may appear. A volume that
-    /// is not active does not show what it lies on, and the domU may have to wait for it.
+    /// Fills in `may_be_on` for each absent disk: the shared resources on which it may appear. The
+    /// domU may have to wait for them, and a volume that is not active does not show what it lies
+    /// on.
     pub(crate) fn note_resources_of_absent_disks(
         &self,
         system: &dyn System,
@@ -100,8 +108,8 @@ impl HostState {
         }
     }
 
-    /// Whether the disk is not there, and could turn out to be on a shared resource. That takes a
-    /// host that may have one, and a writable disk with a path, below which no resource was found.
+    /// Whether the disk is a writable one whose path does not exist, and so could turn out to be on
+    /// a shared resource. That is never so if no resource of this host allows two Primaries.
     pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
         self.may_share_a_resource()
             && disk.is_writable_disk()
@@ -112,8 +120,8 @@ impl HostState {
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
     }
 
-    /// The shared resources on which an absent disk may appear: those below another volume of its
-    /// LVM volume group, or without such a volume any that can be shared.
+    /// The shared resources on which an absent disk may appear. If another volume of its LVM volume
+    /// group is there, they are those below that volume. Otherwise they are all that can be shared.
     pub(super) fn resources_for_absent_disk(
         &self,
         system: &dyn System,
@@ -134,8 +142,8 @@ impl HostState {
         names
     }
 
-    /// What a start from this config would use here, without the state of its resources:
-    /// `add_other_replicas_of_config` fills in `other_replicas` when the snapshot is put together.
+    /// What a start from this config would use here. `other_replicas` stays empty, until
+    /// `add_other_replicas_of_config` fills it in when the snapshot is put together.
     pub(super) fn requirements_of_config(
         &self,
         system: &dyn System,
@@ -165,20 +173,21 @@ impl HostState {
         }
     }
 
-    /// A disk of a domU that is to be started. The error says why it would not start.
+    /// The snapshot of a disk, for a domU that is to be started. The error says why the domU would
+    /// not start with this disk.
     pub(crate) fn check_disk_for_start(
         &self,
         system: &dyn System,
         disk: &DomainDisk,
     ) -> Result<DiskSnapshot, String> {
-        let used = disk.drbd_use()?;
-        let resource = self.resource(&used)?;
+        let drbd_use = disk.drbd_use()?;
+        let resource = self.resource(&drbd_use)?;
         // `/dev/drbd/by-res/RESOURCE` is a directory of volumes; since drbd-utils 9.28 also for a
         // resource with one volume.
         if let DrbdUse::ByRes {
             resource,
             volume: None,
-        } = &used
+        } = &drbd_use
             && system
                 .list(Path::new(&disk.target))
                 .is_ok_and(|volumes| !volumes.is_empty())
@@ -188,8 +197,9 @@ impl HostState {
         let script_failure = self
             .drbd
             .major_version
-            .and_then(|version| used.old_script_failure(version));
-        // The `block-drbd` of drbd-utils fails on some disks. Ours does not.
+            .and_then(|version| drbd_use.old_script_failure(version));
+        // The `block-drbd` of drbd-utils fails on `drbd:RESOURCE/VOLUME` with some versions of
+        // DRBD. Ours does not.
         if let Some(why) = script_failure
             && hotplug_script::is_from_xen_drbd(system) != Some(true)
         {
@@ -198,12 +208,14 @@ impl HostState {
         Ok(self.disk_snapshot(system, disk, resource))
     }
 
-    /// The resource behind a disk, `None` for a disk that is not on DRBD.
-    fn resource(&self, used: &DrbdUse) -> Result<Option<ResourceName>, String> {
-        domu_config::resolve_resource(used, &self.drbd.conf.resources).map_err(|why| {
-            match domu_config::find_unusable_resource(used, &self.drbd.conf.unusable_resources) {
+    /// The resource that the name of a disk stands for, or `None` if it names none. If drbd.conf
+    /// does not have that resource, the error gives the most exact reason that is known.
+    fn resource(&self, drbd_use: &DrbdUse) -> Result<Option<ResourceName>, String> {
+        domu_config::resolve_resource(drbd_use, &self.drbd.conf.resources).map_err(|why| {
+            match domu_config::find_unusable_resource(drbd_use, &self.drbd.conf.unusable_resources)
+            {
                 Some(unusable) => unusable.to_string(),
-                // The host was renamed, perhaps.
+                // No resource has a section for this host, perhaps because it was renamed.
                 None if self.drbd.conf.resources.is_empty() => "host not in drbd.conf".to_string(),
                 None => why,
             }
@@ -238,8 +250,8 @@ impl HostState {
             .collect()
     }
 
-    /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no
-    /// path.
+    /// What the kernel shows below a disk. `None`: there is nothing to look up, because the disk
+    /// names DRBD itself, is a CD, or has no path.
     fn layers_below_disk(
         &self,
         system: &dyn System,
@@ -256,7 +268,8 @@ impl HostState {
     /// Why a disk may be on DRBD although no resource was found below it.
     fn why_possibly_on_drbd(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
         match self.layers_below_disk(system, disk)? {
-            // After a read error, drbd.conf may have the device after all.
+            // A DRBD device lies below it, and drbd.conf has no resource for that device. After a
+            // read error that is not certain, because drbd.conf may be what could not be read.
             Ok(top) if top.has_drbd() && self.drbd.read_errors.is_empty() => {
                 Some("its DRBD device is not in drbd.conf".to_string())
             }
@@ -284,11 +297,12 @@ impl HostState {
             resource = top.resource(configured).cloned();
             stack = top.stack(configured);
         }
-        // A device of a shared resource is not the domU's own resource.
+        // The resource is shared if it allows two Primaries and some domU has a volume or an image
+        // on it. Then it is not this domU's own, and the disk only counts as lying on it.
         if let Some(name) = &resource
-            && let Some(part) = self.stack_if_part_of_shared_resource(system, disk, name)
+            && let Some(on_shared) = self.stack_if_part_of_shared_resource(system, disk, name)
         {
-            (resource, stack) = (None, Some(part));
+            (resource, stack) = (None, Some(on_shared));
         }
         let promoter = match disk.has_block_drbd() {
             true => Promoter::HotplugScript,

@@ -1,0 +1,239 @@
+//! Makes the inventory of one host searchable by name, and takes from it what that host has of one
+//! domU.
+
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
+use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
+use crate::core::status_file::StateEntry;
+use std::collections::{HashMap, HashSet};
+
+/// Looks up the parts of an inventory by name, so that the time to list the domUs grows only
+/// linearly with their number.
+pub(super) struct InventoryIndex<'a> {
+    pub inventory: &'a Inventory,
+
+    // By domU.
+    pub domains: HashMap<DomuName, Vec<DomuDomain<'a>>>,
+    state_entries: HashMap<&'a DomuName, &'a StateEntry>,
+    table_hosts: HashMap<&'a DomuName, &'a [HostName]>,
+    pub configs: HashMap<&'a DomuName, &'a ConfigSummary>,
+    snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
+    activities: HashMap<&'a DomuName, Activity>,
+    awaiting_autostart: HashSet<&'a DomuName>,
+
+    // By resource.
+    /// For each resource, a domU that has it in its config and has a domain here.
+    users: HashMap<&'a ResourceName, &'a DomuName>,
+    /// The resources on which some domU has a volume or an image.
+    pub shared: HashSet<&'a ResourceName>,
+    pub replicas: HashMap<&'a ResourceName, &'a Replica>,
+    /// drbd.conf. Older releases do not send it.
+    resource_configs: HashMap<&'a ResourceName, &'a ResourceConfig>,
+    /// The hosts that drbd.conf has for a resource, and that the kernel does not name. They stand
+    /// in for a missing `resource_configs`. `None`: a host has no name, or an invalid one.
+    unnamed_peer_hosts: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
+}
+
+impl<'a> InventoryIndex<'a> {
+    pub(super) fn new(inventory: &'a Inventory) -> InventoryIndex<'a> {
+        let mut domains: HashMap<DomuName, Vec<DomuDomain<'a>>> = HashMap::new();
+        for domain in &inventory.domains {
+            if let Some(domu) = domu_of(&domain.name)
+                && let Some(name_kind) = domain_name_kind(&domu, &domain.name)
+            {
+                domains
+                    .entry(domu)
+                    .or_default()
+                    .push(DomuDomain { name_kind, domain });
+            }
+        }
+        let mut unnamed_peer_hosts: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
+        for (resource, host) in &inventory.peers_with_unknown_role {
+            let host = host.as_ref().and_then(|host| host.parse().ok());
+            unnamed_peer_hosts.entry(resource).or_default().push(host);
+        }
+        let mut activities = HashMap::new();
+        activities.extend(
+            inventory
+                .busy_domus
+                .iter()
+                .map(|domu| (domu, Activity::Working)),
+        );
+        // A domU that is being received is among the busy ones too. The more exact activity wins.
+        for domu in &inventory.receiving {
+            activities.insert(domu, Activity::Receiving);
+        }
+        // A host sends snapshots for `status` and for `check`. If a domU has both, the latter wins.
+        let snapshots_for_check = inventory.health.iter().flat_map(|health| &health.snapshots);
+        let snapshots = inventory.snapshots.iter().chain(snapshots_for_check);
+        let mut users = HashMap::new();
+        for config in &inventory.configs {
+            if domains.contains_key(&config.domu) {
+                users.extend(config.resources.iter().map(|name| (name, &config.domu)));
+            }
+        }
+        // If the path of a disk does not exist, the host can only guess on which shared resources
+        // it may appear. Such a guess does not make a resource count as shared.
+        let configs_with_all_disks = inventory
+            .configs
+            .iter()
+            .filter(|config| config.missing_disk.is_none());
+        InventoryIndex {
+            inventory,
+            users,
+            shared: configs_with_all_disks
+                .flat_map(|config| &config.shared_resources)
+                .collect(),
+            domains,
+            state_entries: inventory
+                .state_entries
+                .iter()
+                .map(|entry| (&entry.domu, entry))
+                .collect(),
+            table_hosts: inventory
+                .table_entries
+                .iter()
+                .map(|entry| (&entry.domu, &entry.hosts[..]))
+                .collect(),
+            configs: inventory
+                .configs
+                .iter()
+                .map(|config| (&config.domu, config))
+                .collect(),
+            snapshots: snapshots
+                .map(|snapshot| (&snapshot.domu, snapshot))
+                .collect(),
+            activities,
+            awaiting_autostart: inventory.awaiting_autostart.iter().collect(),
+            replicas: inventory
+                .replicas
+                .iter()
+                .map(|replica| (&replica.resource, replica))
+                .collect(),
+            resource_configs: inventory
+                .configured
+                .iter()
+                .map(|configured| (&configured.resource, configured))
+                .collect(),
+            unnamed_peer_hosts,
+        }
+    }
+
+    /// What this host has of a domU: from its snapshot if it has sent one, and else from the
+    /// inventory.
+    pub(super) fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
+        let inventory = self.inventory;
+        let awaits_autostart = self.awaiting_autostart.contains(domu);
+        let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
+        if let Some(snapshot) = self.snapshots.get(domu) {
+            return DomuOnHost {
+                awaits_autostart,
+                stop_mark_error,
+                bridges: Some(&inventory.bridges),
+                read_errors: &inventory.read_errors,
+                ..DomuOnHost::of(snapshot)
+            };
+        }
+        let config = self.configs.get(domu);
+        let mut on_host = DomuOnHost {
+            host: &inventory.host,
+            toolstack: inventory.toolstack,
+            domains: self.domains.get(domu).cloned().unwrap_or_default(),
+            state_entry: self.state_entries.get(domu).copied(),
+            table_hosts: self.table_hosts.get(domu).copied(),
+            has_config: config.is_some(),
+            config_path: config.map(|config| config.path.as_str()),
+            has_config_for_boot: config.is_some_and(|config| config.is_for_boot()),
+            disks: config
+                .iter()
+                .flat_map(|config| &config.resources)
+                .filter_map(|name| self.disk(name))
+                .collect(),
+            missing_disk: config.and_then(|config| config.missing_disk.as_ref()),
+            activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
+            awaits_autostart,
+            stop_mark: inventory.marks.get(domu),
+            stop_mark_error,
+            takeover: inventory.taken_over.get(domu),
+            is_in_maintenance: inventory.maintenance.is_some(),
+            release: inventory.release(),
+            bridges: Some(&inventory.bridges),
+            read_errors: &inventory.read_errors,
+            snapshot: None,
+        };
+        let shared = config.iter().flat_map(|config| &config.shared_resources);
+        on_host
+            .disks
+            .extend(shared.filter_map(|name| Some(self.disk(name)?.into_shared())));
+        let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
+        on_host.mark_read_only(&read_only);
+        on_host
+    }
+
+    /// Gives `on_host` those of `known_disks` that it lacks and of which this host has a replica.
+    /// A host without a config, or with an old one, does not know which disks are the domU's.
+    pub(super) fn add_missing_disks(
+        &self,
+        on_host: &mut DomuOnHost<'a>,
+        known_disks: &[DiskOnHost<'a>],
+    ) {
+        for disk in known_disks {
+            if on_host.disk(disk.name()).is_none() && disk.may_be_on(on_host.host) {
+                match self.disk(disk.name()) {
+                    Some(added) if disk.is_shared() => on_host.disks.push(added.into_shared()),
+                    Some(added) => on_host.disks.push(added),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Adds what only the inventory knows about a disk.
+    pub(super) fn add_inventory_facts(&self, disk: &mut DiskOnHost<'a>) {
+        let (name, inventory) = (disk.name(), self.inventory);
+        disk.used_by = self.users.get(name).copied();
+        disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
+        let guests = inventory
+            .guests_while_disconnected
+            .get(name)
+            .map(Vec::as_slice);
+        // A disk that comes from a snapshot may have its guests already.
+        disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
+        disk.is_ahead_of_absent_peers = inventory.consistent_but_newest.contains(name);
+        for dead in &inventory.dead_hosts {
+            if dead.disks.contains_key(name) {
+                disk.dead_hosts.push(&dead.host);
+            }
+        }
+    }
+
+    /// The resource on this host, with its links. `None`: the host does not have it.
+    fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {
+        let mut disk = DiskOnHost::new(
+            self.replicas.get(name)?,
+            self.resource_configs.get(name).copied(),
+        );
+        if disk.configured.is_some() {
+            return Some(disk);
+        }
+        // An older release does not send drbd.conf, only the hosts that the kernel does not name.
+        // Each of them is taken for the peer of the next link that has no host. If there is no such
+        // link, the host gets one that is not connected.
+        for host in self.unnamed_peer_hosts.get(name).into_iter().flatten() {
+            let hosts = host.iter().cloned().collect();
+            match disk.links.iter_mut().find(|link| link.hosts.is_empty()) {
+                Some(unnamed) => unnamed.hosts = hosts,
+                None => disk.links.push(DrbdLink {
+                    hosts,
+                    peer: None,
+                    has_connection: false,
+                    is_diskless: false,
+                }),
+            }
+        }
+        Some(disk)
+    }
+}

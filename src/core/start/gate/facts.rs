@@ -1,0 +1,135 @@
+//! The input of the gate: what this host shows of a domU, and what the other hosts have answered.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::dead_host::{DeadHost, DeadPeer};
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::lock_holder::LockHolder;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::placement::Placement;
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
+use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
+use crate::core::start::outlived::OutlivedDisk;
+use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::status_file::StateEntry;
+use crate::core::storage;
+use crate::core::xen::Domain;
+
+/// What this host knows about a domU with a valid config.
+#[derive(Debug, Clone)]
+pub struct StartFacts<'a> {
+    // What is to be started, and why.
+    pub cause: StartCause,
+    pub domu: &'a DomuName,
+    /// The disks of the config that will boot.
+    pub disks: &'a [DiskSnapshot],
+
+    // Where the domU is, and who works on it.
+    /// Where it belongs, and whether it should run.
+    pub placement: Placement,
+    /// The domains on this host that have the domU's name, or one of its names during a migration.
+    pub domains: Vec<&'a Domain>,
+    pub state_entry: Option<&'a StateEntry>,
+    /// Another process that holds the domU's lock or receives the domU.
+    pub lock_holder: Option<LockHolder>,
+
+    // DRBD on this host.
+    /// All resources that the kernel shows, also those of other domUs.
+    pub replicas: &'a [Replica],
+    /// All resources in drbd.conf.
+    pub configured: &'a [ResourceConfig],
+    /// Resources that may be Primary because a claim of this host was interrupted.
+    pub interrupted_claims: &'a [ResourceName],
+
+    // What may make up for a missing peer, or for its failed disk.
+    /// Whether a quorum may replace a missing peer. A quorum keeps the missing host from writing,
+    /// but a domU there may still run. So an admin must allow it.
+    pub trust_quorum: bool,
+    /// The peers of its disks that an operator has declared dead.
+    pub dead_peers: &'a [DeadPeer],
+    /// The failed disks of peers that its guest has outlived here.
+    pub outlived_peer_disks: &'a [OutlivedDisk],
+
+    // What else may forbid the start.
+    /// Why this host takes no domUs: it is in maintenance, or shuts down. `None`: it takes
+    /// them.
+    pub why_host_takes_no_domus: Option<Note>,
+    /// Which guest of this host uses which volume. Empty unless the domU is on a shared resource.
+    pub local_disk_users: &'a [storage::DiskUser],
+    /// What speaks against its disks, whatever DRBD says of them.
+    pub doubts: &'a [DiskDoubt],
+    /// What this host could not read, and why.
+    pub read_errors: &'a [String],
+    pub answers: &'a PeerAnswers,
+}
+
+/// What the other hosts have said about the domU over ssh. They can forbid a start that DRBD
+/// allows.
+#[derive(Debug, Clone, Default)]
+pub struct PeerAnswers {
+    /// Whether the other hosts were asked. The first preview does without them, and so do
+    /// `xl create` and most failovers. Then the other fields are empty.
+    pub were_asked: bool,
+    /// What each host that has answered shows of the domU.
+    pub snapshots: Vec<DomuSnapshot>,
+    /// The answers to the first request. On a shared resource the hosts are asked twice, and
+    /// `snapshots` has the second answers.
+    pub first_snapshots: Vec<DomuSnapshot>,
+    /// The hosts that were asked and have not answered.
+    pub unanswered_hosts: Vec<HostName>,
+    /// The hosts that count as dead on one of those that have answered, and do not respond here
+    /// either.
+    pub declared_dead: Vec<DeadHost>,
+    /// In a cold move: the resources whose absent hosts both ends have disconnected before the
+    /// shutdown.
+    pub disconnected_for_move: Vec<ResourceName>,
+}
+
+impl<'a> StartFacts<'a> {
+    /// The resource in drbd.conf.
+    pub(in crate::core::start) fn resource_config(
+        &self,
+        name: &ResourceName,
+    ) -> Option<&'a ResourceConfig> {
+        self.configured.iter().find(|c| c.resource == *name)
+    }
+
+    /// The replica of a resource here. `None` if it is down.
+    pub(in crate::core::start) fn replica(&self, name: &ResourceName) -> Option<&'a Replica> {
+        let mut replicas = self.replicas.iter();
+        replicas.find(|r| r.resource == *name && r.is_up())
+    }
+
+    /// Whether the domU is on a shared resource, or may be, and writes to no resource of its own.
+    pub(in crate::core::start) fn is_shared_only(&self) -> bool {
+        storage::is_shared_only(self.disks)
+    }
+
+    /// Whether it is known why the resource is Primary here without the domU. Then that role is no
+    /// sign that something else uses it, and does not prevent the start.
+    pub(in crate::core::start) fn is_primary_role_explained(&self, name: &ResourceName) -> bool {
+        // For `xl create`, `block-drbd` has found that nothing uses the device.
+        if self.cause == StartCause::Hotplug {
+            return true;
+        }
+        // A failover, or the restart on the source of a failed cold move, takes the place of a
+        // migration that did not end. That may have left the resources of its entry Primary.
+        let may_follow_migration =
+            self.cause.is_failover() || self.cause == StartCause::ColdRollback;
+        let is_in_migration = self.state_entry.is_some_and(|entry| {
+            entry.state.is_in_flight() && entry.resources_to_restore.contains(name)
+        });
+        (may_follow_migration && is_in_migration) || self.interrupted_claims.contains(name)
+    }
+
+    /// The advice for a domU that has ended on `host`, which it was visiting.
+    pub(in crate::core::start) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
+        let why = match self.cause {
+            // `xen-migrate start` ends such a visit before it asks the gate. If the gate still
+            // finds the visit, the end of the domU could not be confirmed.
+            StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
+            // Somebody may have shut it down there.
+            _ => WhyDown::MaybeOnPurpose,
+        };
+        how_to_start(DownDomu::on_this_host(self.domu, why))
+    }
+}

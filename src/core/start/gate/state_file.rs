@@ -1,0 +1,194 @@
+//! What the domU's entry in the state file means for a start.
+//!
+//! An entry forbids the start if the domU is on another host, or in a migration. A cold move, a
+//! failover and `xl create` have rules of their own. The second half of this file only words the
+//! refusal, with what DRBD shows of the other hosts.
+
+use super::ExclusiveReplicas;
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::{Replica, Role};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::names::{HostName, join};
+use crate::core::snapshot::resources_of;
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
+use crate::core::status_file::{MigrationState, StateEntry};
+use crate::msg;
+
+/// Refuses if the state file has the domU on another host, or in a migration.
+pub(super) fn check_state_entry(
+    facts: &StartFacts<'_>,
+    exclusive: &ExclusiveReplicas<'_>,
+) -> Result<(), Decision> {
+    // A cold move is itself the migration that the state file has.
+    if facts.cause.is_cold_move() {
+        return check_entry_of_cold_move(facts);
+    }
+    let Some(entry) = facts.state_entry else {
+        return Ok(());
+    };
+    // The host in the entry may be the dead one. `core::failover` judges the entry instead.
+    if facts.cause.is_failover() {
+        return Ok(());
+    }
+    // The daemon leaves a domU alone that was stopped on another host, or lost in a migration. But
+    // a person may start it with `xl create`.
+    if facts.cause == StartCause::Hotplug && has_ended_elsewhere(facts, entry, exclusive) {
+        return Ok(());
+    }
+    if entry.state.is_in_flight() {
+        return Err(Decision::Wait(match &facts.lock_holder {
+            Some(holder) => msg!("locked by {}", holder).into(),
+            None => interrupted_migration_note(entry),
+        }));
+    }
+    if matches!(entry.state, MigrationState::Away | MigrationState::Passed) {
+        return Err(Decision::Migrated(if facts.is_shared_only() {
+            shared::migrated_reason(facts, entry)
+        } else {
+            migrated_reason(facts, entry, exclusive)
+        }));
+    }
+    Ok(())
+}
+
+/// Refuses a cold move that the state file does not have, or whose config here lacks a resource
+/// that the guest used before its shutdown. Only DRBD keeps the two ends of the move from both
+/// starting the domU, so each must claim all of those resources.
+fn check_entry_of_cold_move(facts: &StartFacts<'_>) -> Result<(), Decision> {
+    let Some(entry) = facts.state_entry.filter(|entry| entry.state.is_in_flight()) else {
+        let why = msg!("the state file has no migration of {}", facts.domu);
+        return Err(Decision::wait(why));
+    };
+    let resources = resources_of(facts.disks);
+    // At this step of a cold move, that field of the entry lists the resources that the guest used.
+    let mut missing = entry.resources_to_restore.clone();
+    missing.retain(|name| !resources.contains(&name));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let why = msg!("its config lacks {}, which it uses", join(missing, ", "));
+    Err(Decision::Fault(why))
+}
+
+/// Whether DRBD proves that the domU does not run on the host of its entry any more, nor on any
+/// other: each resource is Secondary here and on all peers.
+fn has_ended_elsewhere(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    exclusive: &ExclusiveReplicas<'_>,
+) -> bool {
+    exclusive.iter().all(|(name, replica)| {
+        let (Some(replica), Some(file)) = (*replica, facts.resource_config(name)) else {
+            return false;
+        };
+        // A domU that is away may be rebooting there, and its disk is then Secondary for a moment.
+        // That host may have the `block-drbd` of drbd-utils, which checks nothing before it
+        // promotes again. If drbd.conf allows two Primaries, DRBD would not stop it either.
+        if !entry.state.is_in_flight() && file.options.two_primaries {
+            return false;
+        }
+        replica.role == Role::Secondary
+            && claim::proof(replica, file) == Some(Proof::AllPeersSecondary)
+    })
+}
+
+/// The reason to wait during an interrupted migration. The daemon recovers that by itself, so the
+/// advice is for an admin who does not want to wait.
+fn interrupted_migration_note(entry: &StateEntry) -> Note {
+    let what = match entry.state {
+        MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
+        _ => msg!("interrupted migration from {}", entry.host),
+    };
+    Note::new(what, [Advice::recover(&entry.domu)])
+}
+
+/// The reason for [`Decision::Migrated`]. The state file has the domU on another host, and DRBD
+/// may show that it is stopped there. Then an admin has to act, so it is not `is_healthy`.
+fn migrated_reason(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    exclusive: &ExclusiveReplicas<'_>,
+) -> NoStartReason {
+    let (domu, host) = (facts.domu, &entry.host);
+    let is_stopped = exclusive.iter().all(|(_, replica)| {
+        replica.is_some_and(|replica| is_unused_by_peers(facts, replica, host))
+    });
+    let evidence = if is_stopped {
+        let advice = match entry.state {
+            MigrationState::Away => facts.how_to_start_after_end_on(host),
+            // This host has passed the domU on, and is not its home.
+            _ => Advice::recover(domu),
+        };
+        Note::new(msg!("stopped on {}", host), [advice])
+    } else {
+        where_it_may_run(facts, entry, exclusive)
+    };
+    NoStartReason {
+        evidence,
+        is_healthy: !is_stopped,
+        is_stopped_on_purpose: false,
+    }
+}
+
+/// The evidence for a migrated domU of which DRBD does not prove that it is stopped.
+fn where_it_may_run(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    exclusive: &ExclusiveReplicas<'_>,
+) -> Note {
+    let (domu, host) = (facts.domu, &entry.host);
+    let all_links: Vec<DrbdLink<'_>> = exclusive
+        .iter()
+        .filter_map(|(_, replica)| *replica)
+        .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
+        .collect();
+    // A Primary peer shows where it runs, which need not be the host in the entry.
+    if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {
+        return msg!("on {}", primary.host().unwrap_or(host)).into();
+    }
+    let is_any_resource_down = exclusive.iter().any(|(_, replica)| replica.is_none());
+    let is_cut_off = is_any_resource_down
+        || all_links
+            .iter()
+            .any(|link| !link.is_connected() && link.may_lead_to(host));
+    if is_cut_off {
+        // That host may be dead, so the domU's home offers a failover.
+        return match entry.state {
+            MigrationState::Away => {
+                Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+            }
+            _ => msg!("on {}", host).into(),
+        };
+    }
+    // That host is connected and not Primary, so the domU does not run there. But a third host
+    // that cannot be seen may have it.
+    if let Some(third) = all_links.iter().find(|link| link.is_trying_to_connect()) {
+        let what = msg!(
+            "on {}, where it is stopped; {} is not connected",
+            host,
+            third.display_name()
+        );
+        return Note::new(what, [Advice::failover_if_dead(third.display_name(), domu)]);
+    }
+    // DRBD has nothing to add to the state file.
+    msg!("on {}", host).into()
+}
+
+/// Whether no other host uses this resource of a domU that was sent to `host`. Each peer must be a
+/// connected Secondary, or an unreachable third host that has no disk or counts as dead.
+///
+/// At least one peer must be connected, and the kernel must show all that drbd.conf has. Otherwise
+/// a host that uses the resource could go unseen.
+fn is_unused_by_peers(facts: &StartFacts<'_>, replica: &Replica, host: &HostName) -> bool {
+    let file = facts.resource_config(&replica.resource);
+    let is_not_using_it = |link: &DrbdLink<'_>| {
+        let is_diskless_or_dead =
+            link.is_diskless || absent::is_declared_dead(facts, &replica.resource, link);
+        let is_unreachable_third = link.is_trying_to_connect() && !link.may_lead_to(host);
+        link.is_secondary() || (is_unreachable_third && is_diskless_or_dead)
+    };
+    replica.has_connected_peer()
+        && links(replica, file).iter().all(is_not_using_it)
+        && file.is_some_and(|file| file.describe_missing_in_kernel(replica).is_none())
+}
