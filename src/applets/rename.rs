@@ -48,6 +48,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
             is_changed = true;
         }
     }
+    // The old key is still there if the new name has one too. `move_key` has said so then.
     let has_old_key = is_renamed_here && key_path_of(system, rename.old).is_some();
     if !is_changed && !has_old_key {
         context.out(msg!("No file of xen-migrate here names {}.", rename.old));
@@ -71,6 +72,8 @@ fn refuse_if_two_hosts(
     }
     let names = drbd.conf.hosts.iter();
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
+    // If drbd.conf already has a peer's new name, that peer seems to have no key, because its key
+    // still has the old name. So each of these may be the renamed host.
     let keyless = peers_without_key(system, &drbd.conf.resources);
     let Some(note) = rename.objection(us, &configured, &keyless) else {
         return Ok(());
@@ -80,7 +83,8 @@ fn refuse_if_two_hosts(
     Err(Failure::new(Exit::Refused, text))
 }
 
-/// The peers of these resources that have no line in authorized_keys here. A tiebreaker needs none.
+/// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
+/// out, because they need no key.
 fn peers_without_key(system: &dyn System, resources: &[ResourceConfig]) -> Vec<HostName> {
     let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
     let keys = String::from_utf8_lossy(&keys);
@@ -117,11 +121,11 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
             "There are two migration keys, and the older one is not used: {}",
             from
         );
-        let again = format!(
+        let replace_new_key = format!(
             "rm {to} {to}.pub; {} --renamed-from {old}",
             OwnCommand::Setup(us.as_str())
         );
-        let advice = Advice::If(msg!("the peers accept only that one"), again);
+        let advice = Advice::If(msg!("the peers accept only that one"), replace_new_key);
         context
             .console
             .print_with_advice(To::Err, &what, &[advice], ADVICE_INDENT);
@@ -161,8 +165,8 @@ fn names_of_keys(system: &dyn System) -> Vec<HostName> {
     names
 }
 
-/// Warns of keys that are named after another host, before a new key is made. After a rename, the
-/// peers still accept the old one.
+/// Warns of the existing keys before a new one is made. The caller has found no key for `us`, so
+/// all of them are named after another host. After a rename, the peers still accept the old one.
 pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
     for old in names_of_keys(context.system) {
         let what = msg!(
@@ -205,7 +209,7 @@ fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> io:
     Ok(true)
 }
 
-/// Advises to change the old name in the table, which only the administrator edits.
+/// Advises to change the old name in the table, which only the operator edits.
 fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
     let Ok(table) = store::migrate_tab::read(context.system) else {
         return;

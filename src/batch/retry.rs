@@ -74,6 +74,8 @@ pub(crate) fn run_with_retries(
     loop {
         let end = attempt(context, &mut history);
         if end.as_ref().is_ok_and(|end| end.exit == Exit::Done) {
+            // This attempt has skipped the domUs that had left already, even if they failed on the
+            // way in an earlier one. The command succeeds only if they are in order now.
             return history.check_earlier_failures(context);
         }
         let time_left = until.saturating_sub(context.system.clock());
@@ -96,6 +98,8 @@ pub(crate) fn run_with_retries(
     }
 }
 
+/// The result of the last attempt, with an exit code that covers the earlier ones. "Refused" and
+/// "unreachable" promise that nothing has changed, which is untrue once a domU has moved.
 fn result_of_all_attempts(last: CommandResult<BatchEnd>, history: &RetryHistory) -> CommandResult {
     match last {
         Ok(end) => Ok(history.overall_exit(end.exit)),
@@ -108,6 +112,9 @@ fn result_of_all_attempts(last: CommandResult<BatchEnd>, history: &RetryHistory)
 
 /// Makes one attempt for a single domU, which migrates in this process. With `--wait`, a failed
 /// migration is counted in `history`.
+///
+/// `migrate` can fail in two ways. A migration that was begun prints its own outcome, and returns
+/// `Ok(Exit::Failed)`. An error that ends the command early is an `Err`, and is not printed yet.
 pub(crate) fn attempt_one(
     context: Context<'_>,
     request: &BatchRequest<'_>,
@@ -129,11 +136,8 @@ pub(crate) fn attempt_one(
     if exit != Exit::Failed || request.retry_time().is_none() {
         return result.map(BatchEnd::from_exit);
     }
-    // The attempt has failed, and `--wait` may repeat it. It must not do so if the domU has moved
-    // in spite of the failure: to this host for `reverse`, or away from it for `migrate`.
-    let is_wanted_here = matches!(request, BatchRequest::Reverse(_));
-    let here = session::host_state(context);
-    let has_moved = here.is_ok_and(|here| here.has_domain(domu) == is_wanted_here);
+    // The attempt has failed, and `--wait` may repeat it.
+    let has_moved = is_known_to_have_moved(context, request, domu);
     match result {
         // An error that has left the domU in place means that no migration was begun, so it does
         // not count as a failed attempt.
@@ -148,24 +152,46 @@ pub(crate) fn attempt_one(
     Ok(BatchEnd::from_exit(exit))
 }
 
-/// Whether another attempt can end differently. An error in a file, and what a person must decide,
-/// stay as they are until a person acts.
+/// Whether the domU has moved as the command wanted: to this host for `reverse`, or away from it
+/// for `migrate`. False if this host cannot be inspected.
+fn is_known_to_have_moved(
+    context: Context<'_>,
+    request: &BatchRequest<'_>,
+    domu: &DomuName,
+) -> bool {
+    let Ok(here) = session::host_state(context) else {
+        return false;
+    };
+    let is_here = here.has_domain(domu);
+    let is_reverse = matches!(request, BatchRequest::Reverse(_));
+    if is_reverse { is_here } else { !is_here }
+}
+
+/// Whether another attempt can end differently.
+///
+/// A run for several domUs sets `may_succeed_later` if one of them is still worth a try, apart from
+/// those that were given up. A command for a single domU never sets it.
 fn is_worth_a_retry(end: &CommandResult<BatchEnd>, history: &RetryHistory) -> bool {
-    // A run for several domUs tells whether one of them is still worth a try, apart from those that
-    // were given up. For a single domU this is always false.
-    let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
-    let exit = end
-        .as_ref()
-        .map_or_else(|failure| failure.exit, |end| end.exit);
-    match exit {
-        Exit::Done | Exit::Usage => false,
-        Exit::Undecided | Exit::PartlyFailed => may_succeed_later,
-        Exit::Failed | Exit::Refused | Exit::Unreachable => match end {
-            // Once a domU was given up, a retry is only worth it for the sake of the others.
-            Ok(_) if !history.given_up_domus().is_empty() => may_succeed_later,
-            Ok(_) => true,
-            // The command has ended with an error, and has not told what is left to try.
-            Err(_) => true,
-        },
+    let end = match end {
+        Ok(end) => end,
+        // The command has ended early, and has not told what is left to try. These are the errors
+        // that may go away without a person.
+        Err(failure) => {
+            return matches!(
+                failure.exit,
+                Exit::Failed | Exit::Refused | Exit::Unreachable
+            );
+        }
+    };
+    match end.exit {
+        Exit::Done => false,
+        // An error in the command line or in a file stays until a person corrects it.
+        Exit::Usage => false,
+        // An undecided domU waits for a person, but other domUs of the run may be worth a try.
+        Exit::Undecided | Exit::PartlyFailed => end.may_succeed_later,
+        // Once a domU was given up, a retry is only worth it for the sake of the others.
+        Exit::Failed | Exit::Refused | Exit::Unreachable => {
+            history.given_up_domus().is_empty() || end.may_succeed_later
+        }
     }
 }

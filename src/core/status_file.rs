@@ -1,5 +1,5 @@
 //! The state file, `/etc/xen/migrate-status.txt`: where each domU went, and which migrations have
-//! not ended. Only this program writes it.
+//! not ended. Only this program writes it. `status_file` in the code comes from the file's name.
 //!
 //! It looks like the table: `domU  state  host  since  [key=value…]`. Its header explains it, and
 //! its last line proves that the file is complete. A domU without an entry is at home, and nothing
@@ -49,7 +49,7 @@ pub enum MigrationState {
     Visiting,
     /// Was visiting, and was forwarded to the host.
     Passed,
-    /// Here, but cleanup is pending.
+    /// Only a cleanup is pending. Despite the name, the domU need not be on this host.
     Here,
 }
 
@@ -129,8 +129,8 @@ pub struct StateEntry {
     /// forwarded from here is `Arriving`, it is the host to which it was forwarded.
     #[serde(default, rename = "from")]
     pub previous_host: Option<HostName>,
-    /// Set for an arriving domU if the receiver has ended before the domU was permitted to run. So
-    /// it has never run here (`go=never`).
+    /// Set for an arriving domU if the receiver has ended before it got the permission to run,
+    /// the "GO" of the source's `xl`. So the domU has never run here (`go=never`).
     #[serde(default, rename = "never")]
     pub never_ran_here: bool,
 }
@@ -252,8 +252,8 @@ impl StateFile {
              # (arriving: where it had gone on to from here).\n\
              # version {VERSION}\n"
         );
-        if let Some(of) = &self.written_by {
-            text += &format!("# record of {of}\n");
+        if let Some(writer) = &self.written_by {
+            text += &format!("# record of {writer}\n");
         }
         for entry in &self.state_entries {
             text += &format!(

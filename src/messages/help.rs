@@ -19,6 +19,7 @@ pub fn translated(command: Command, translate: Translate<'_>) -> Command {
     let long_about = translate_text(command.get_long_about(), translate);
     let after = Resettable::from(command.get_after_help().map(after_help));
     let after_long = Resettable::from(command.get_after_long_help().map(after_help));
+    // "VERB" stands for the subcommand in the usage line.
     let command = match translate("VERB") {
         Some(verb) => command.subcommand_value_name(leaked(verb)),
         None => command,
@@ -55,6 +56,7 @@ fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
 }
 
 /// Translates a text that clap lays out. It is looked up on one line, without its final period.
+/// The translation is used as it is, so the period is not added again.
 fn translate_text(text: Option<&StyledStr>, translate: Translate<'_>) -> Resettable<StyledStr> {
     let translated_or_same = |text: &StyledStr| {
         let words = on_one_line(&text.to_string());
@@ -85,7 +87,7 @@ fn translate_after_help(text: &str, translate: Translate<'_>) -> String {
         } else {
             let words = on_one_line(&block.join(" "));
             match translate(&words) {
-                Some(french) => lines.push(layout::wrap_text(&french, 0)),
+                Some(translation) => lines.push(layout::wrap_text(&translation, 0)),
                 None => lines.extend(block.iter().map(|line| line.to_string())),
             }
         }
@@ -138,8 +140,8 @@ fn translate_cell(cell: &str, translate: Translate<'_>) -> String {
     let digits = cell.bytes().take_while(u8::is_ascii_digit).count();
     let (number, words) = cell.split_at(digits);
     match translate(words.trim_start()) {
-        Some(french) if number.is_empty() => french,
-        Some(french) => format!("{number} {french}"),
+        Some(translation) if number.is_empty() => translation,
+        Some(translation) => format!("{number} {translation}"),
         None => cell.to_string(),
     }
 }

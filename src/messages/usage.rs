@@ -1,4 +1,4 @@
-//! Turns clap's usual errors about a command line into messages that can be translated. clap has
+//! Turns clap's common errors about a command line into messages that can be translated. clap has
 //! them only in English.
 
 use crate::cli::common::BadValue;
@@ -33,9 +33,10 @@ pub(crate) fn describe(error: &clap::Error, command: &str) -> Option<Message> {
         ErrorKind::InvalidValue | ErrorKind::ValueValidation => {
             let value = part(ContextKind::InvalidValue)?;
             let why = match (error.source(), part(ContextKind::ValidValue)) {
-                (Some(why), _) => match why.downcast_ref::<BadValue>() {
-                    Some(BadValue(why)) => why.clone(),
-                    None => Message::plain(why.to_string()),
+                // Our own parsers give a message that can be translated. Others give plain text.
+                (Some(cause), _) => match cause.downcast_ref::<BadValue>() {
+                    Some(BadValue(message)) => message.clone(),
+                    None => Message::plain(cause.to_string()),
                 },
                 (None, Some(valid)) if !valid.is_empty() => msg!("expected {}", valid),
                 (None, _) => msg!("it is empty"),

@@ -3,6 +3,8 @@
 //! The host that runs such a domU has a takeover record for it. When the domU migrates, this module
 //! moves the record to the new host. It also tells where the domU may migrate, since its table
 //! entry is on the dead home.
+//!
+//! `core::placement::events` decides which records change, and `host::placement` writes them.
 
 use crate::core::exit::CommandResult;
 use crate::core::fleet::Domu;
@@ -12,17 +14,18 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::placement;
+use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The hosts to which a domU may migrate because it was taken over. For any other domU there are
-/// none, and the host is not even inspected.
+/// The hosts to which a domU that was taken over may migrate, for lack of a table entry: its home,
+/// and the other hosts with its disks. For any other domU there are none, and this host is not even
+/// inspected.
 pub(crate) fn fallback_hosts(
     context: Context<'_>,
     domu: &DomuName,
 ) -> CommandResult<Vec<HostName>> {
-    if !placement::has_takeover(context.system, domu) {
+    if !has_takeover(context.system, domu) {
         return Ok(Vec::new());
     }
     Ok(session::host_state(context)?.fallback_hosts(context.system, domu))
@@ -47,49 +50,60 @@ pub(super) fn record_outcome(
         | Outcome::Undecided(_) => return false,
     };
     if here.takeover().is_some() || there.takeover().is_some() {
-        // The snapshot of a domU that has just arrived lacks its config, so ask for a full one.
+        // The takeover ends if the domU has reached its home, and the config on a host is part of
+        // the proof that it is the home. The snapshot after an arrival lacks the config, so a full
+        // one is asked for.
         let full_snapshot = session.inspect_peer().and_then(Result::ok);
         let domu = Domu::from_snapshots(here, [full_snapshot.as_ref().unwrap_or(there)]);
         let event = PlacementEvent::RunsOn {
             host,
+            // A migration gives no host up. So an existing takeover moves, but none begins.
             lost_hosts: &[],
         };
-        placement::record(session.context, &domu, event);
+        record(session.context, &domu, event);
     }
     true
 }
 
-/// Handles the takeover of a domU that has arrived on a target that could not be inspected. The
-/// record cannot be saved there, so this changes the files here if it can, and warns otherwise.
+/// Handles the takeover of a domU that has arrived on a target that could not be inspected.
+///
+/// The record cannot be saved there, so the domU will not start at boot on the target, and the
+/// operator is warned. The exception is in [`end_takeover_if_home`].
 pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &Migration) {
     let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
     // After a `reverse`, the host that has fetched the domU records the arrival by itself.
-    if !placement::has_takeover(context.system, &domu) || migration.is_reverse {
+    if !has_takeover(context.system, &domu) || migration.is_reverse {
         return;
     }
-    // With a migration key the target should have answered. Without one it is never asked.
-    if session.has_key() {
-        return placement::warn_of_unsaved_takeover(
-            context,
-            &domu,
-            to,
-            msg!("{} does not answer", to),
-        );
-    }
-    // If the target is the domU's home, the takeover ends, which takes only a write here. Whether
-    // the target has a table entry for the domU is not looked up, so it counts as the home only if
-    // the takeover names it.
+    let why = if session.has_key() {
+        // The target was asked, and should have answered. The takeover here is left as it is.
+        msg!("{} does not answer", to)
+    } else {
+        // Without a migration key the target is never asked, so this host has to decide alone.
+        if end_takeover_if_home(session, to) {
+            return;
+        }
+        msg!("there is no migration key for {}", to)
+    };
+    warn_of_unsaved_takeover(context, &domu, to, why);
+}
+
+/// Ends the takeover if it names `target` as the domU's home. That takes only a write here. Returns
+/// false if it names another host or none, or if this host cannot be inspected.
+fn end_takeover_if_home(session: &mut Session<'_>, target: &HostName) -> bool {
+    let Ok(here) = session.inspect_here() else {
+        return false;
+    };
     let event = PlacementEvent::RunsOnUnasked {
-        host: to,
+        host: target,
+        // A table entry on the target would also show that it is the home, but is not looked up.
         has_entry: false,
     };
-    let here = session.inspect_here();
-    match here.map(|here| changes(&Domu::of(&here), event)) {
-        Ok(change) if !change.writes.is_empty() => placement::save_or_warn(context, &change),
-        // The takeover would have to be saved on the target, or this host could not be inspected.
-        _ => {
-            let why = msg!("there is no migration key for {}", to);
-            placement::warn_of_unsaved_takeover(context, &domu, to, why);
-        }
+    let change = changes(&Domu::of(&here), event);
+    // For this event, the only possible write is the one that ends the takeover.
+    let is_home = !change.writes.is_empty();
+    if is_home {
+        save_or_warn(session.context, &change);
     }
+    is_home
 }

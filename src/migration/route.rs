@@ -43,10 +43,11 @@ pub(crate) fn targets_and_options(
     args: &MigrateArgs,
 ) -> Result<(Vec<HostName>, CheckedOptions), Objection> {
     let system = context.system;
+    let flags = &args.how;
     let mut route =
         find(system, here, domu).ok_or_else(|| no_entry_objection(context, here, domu))?;
     let options = route
-        .options(here.toolstack, args.how.transfer())
+        .options(here.toolstack, flags.transfer())
         .map_err(|bad| {
             let advice = Advice::Do(msg!("Correct its entry in {}.", migrate_tab::PATH));
             Objection::new(Check::Domu, bad.to_string(), advice)
@@ -54,7 +55,7 @@ pub(crate) fn targets_and_options(
     if let Some(to) = &args.to {
         let restricted = route.restricted_to(to);
         route = restricted.ok_or_else(|| {
-            unlisted_target_objection(context, here, domu, &route.hosts, to, &args.how)
+            unlisted_target_objection(context, here, domu, &route.hosts, to, flags)
         })?;
     }
     Ok((route.hosts, options))
@@ -64,6 +65,7 @@ pub(crate) fn targets_and_options(
 /// faulty or missing.
 fn no_entry_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
     // If the domU is on another host, the advice is to type the command there, not to add an entry.
+    // An objection has room for one piece of advice, so it gets the last of the note.
     if !here.has_domain(domu)
         && here.table.faulty_line(domu).is_none()
         && let Some(mut note) = fleet::redirect_to_right_host(context, domu)
@@ -117,8 +119,8 @@ fn advice_for_unlisted_target(
     if is_known_to_lack_disks(context.system, here, domu, to) {
         return Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
     }
-    // The table entry of a visiting domU is at its home, so the way to other hosts leads through
-    // that.
+    // The table entry of a visiting domU is at its home. So the domU has to return there first, and
+    // can then migrate to another host.
     if let Some(state_entry) = here.status_file.state_entry(domu)
         && state_entry.state == MigrationState::Visiting
         && here.table.entry(domu).is_none()

@@ -16,17 +16,16 @@ struct Cluster {
 /// list is empty without fencing or quorum, because then Pacemaker may start a domU on both sides
 /// of a cut link.
 pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
-    let cluster = inspect(system).ok().flatten().unwrap_or_default();
-    if cluster.has_quorum {
-        cluster.down_hosts()
-    } else {
-        vec![]
+    match inspect(system) {
+        Ok(Some(cluster)) if cluster.has_quorum => cluster.hosts_shown_as_down(),
+        _ => vec![],
     }
 }
 
 /// What the cluster says of a host. It only counts while this host has a quorum.
 pub(super) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
     match inspect(system) {
+        // `crm_mon` is not installed.
         Err(CallError::NotFound(_)) => ClusterView::NoCluster,
         Ok(Some(cluster)) if cluster.has_quorum => ClusterView::Quorum(cluster.state_of(host)),
         _ => ClusterView::Unknown,
@@ -57,7 +56,7 @@ fn inspect(system: &dyn System) -> Result<Option<Cluster>, CallError> {
 }
 
 impl Cluster {
-    fn down_hosts(&self) -> Vec<HostName> {
+    fn hosts_shown_as_down(&self) -> Vec<HostName> {
         let down = self.hosts.iter();
         let down = down.filter(|(_, state)| *state == PeerInCluster::Down);
         down.map(|(host, _)| host.clone()).collect()

@@ -86,8 +86,11 @@ pub(crate) fn prepare<'a>(
     let path = autostart_files::copy_config(system, toolstack, planned)?;
     // The memory only adds to the time limit of the call.
     let memory = planned.config.settings.memory().unwrap_or(0);
+    // The toolstack inherits the domU's lock. So the domU cannot be started a second time while it
+    // is being created, even if this process is killed.
+    let lock = domu_lock::lock_name(domu);
     Ok(Creation {
-        call: xen::create_call(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
+        call: xen::create_call(toolstack, &path, memory, &lock)?,
         toolstack,
         planned,
         domains_before,
@@ -95,9 +98,12 @@ pub(crate) fn prepare<'a>(
 }
 
 impl Creation<'_> {
-    /// Finds out what running [`Creation::call`] has done. Returns the new domain, or `None` if the
-    /// domains cannot be listed, and a warning if there is one. After an error, the only domain
-    /// that this start has left is [`CreateFailure::unfinished_domain`].
+    /// Finds out what running [`Creation::call`] has done.
+    ///
+    /// * `Ok((domain, warning))`: the domU was created. `domain` is `None` if the domains cannot be
+    ///   listed.
+    /// * `Err(_)`: the only domain that this start has left is
+    ///   [`CreateFailure::unfinished_domain`].
     pub(crate) fn result(
         &self,
         system: &dyn System,
@@ -121,7 +127,8 @@ impl Creation<'_> {
             (Ok(_), Some(domain)) => Ok((Some(domain), None)),
             (Ok(output), None) => Err(msg!("created, but gone at once: {}", output).into()),
             (Err(error), None) => Err(error.into()),
-            // If the toolstack reports an error by itself, it has already removed its own domain
+            // `Unclear` means that the toolstack gave no answer in time, or none that was
+            // understood. Any other error it has reported by itself, after removing its own domain
             // (`create_domain` in xl_vmcontrol.c: `error_out`). So this domain belongs to another
             // process.
             (Err(error), Some(other)) if !matches!(error, XenError::Unclear(_)) => {
@@ -143,9 +150,13 @@ impl Creation<'_> {
     }
 }
 
-/// Checks a new domU until its disks are connected. An error means that the domU is certainly dead.
-/// `Ok(Some(_))` is a warning. A domU that cannot be checked gets only that, because a running domU
-/// must not be destroyed. `created` is the domain from [`Creation::result`].
+/// Checks a new domU until its disks are connected. `created` is the domain from
+/// [`Creation::result`].
+///
+/// * `Ok(None)`: it runs, with its disks.
+/// * `Ok(Some(warning))`: it may well be running. That includes a domU that cannot be checked,
+///   because a running domU must not be destroyed.
+/// * `Err(why)`: it is certainly dead.
 pub(crate) fn check(
     system: &dyn System,
     toolstack: Toolstack,
@@ -160,8 +171,8 @@ pub(crate) fn check(
                 return Ok(Some(msg!("created, but cannot be checked: {}", why)));
             }
         };
-        // `Creation::result` could not list the domains, so the new one's id is not known. This
-        // comes after the listing, so the warning has the error if that still fails.
+        // `Creation::result` could not list the domains, so the new one's id is not known. They
+        // were listed above all the same: if that still fails, the warning can say why.
         let Some(id) = created.map(|d| d.id) else {
             return Ok(Some(msg!("created, but cannot be checked")));
         };
@@ -171,6 +182,7 @@ pub(crate) fn check(
             return Ok(Some(msg!("rebooted at once (id {})", rebooted.id)));
         }
         let domain = domains.iter().filter(has_its_name).find(|d| d.id == id);
+        // This leaves out the closed devices that do not matter: CD drives, and those not on DRBD.
         let disks = match domain {
             Some(domain) => match xen::vital_block_devices(system, toolstack, domain.id) {
                 Ok(disks) => disks,

@@ -1,9 +1,11 @@
 //! Compares what the hosts show of each disk of a domU. [`mismatch`] has the rules.
 //!
 //! A *mismatch* is a pair of connected replicas whose metadata disagree, yet DRBD does not resync
-//! them. Its `source` is the replica that is more likely to be right, its `target` the other. With
-//! three or more disks a mismatch can be *hidden*: it shows only when the *data generations* (the
-//! current UUIDs) that the hosts report are compared.
+//! them. Its `source` is the replica that is more likely to be right, its `target` the other.
+//!
+//! With three or more disks a mismatch can be *hidden*. After a forced promotion, for example, DRBD
+//! 9 can show all disks as connected and in order, although one has an older *data generation* (its
+//! current UUID). That shows only when the generations that the hosts report are compared.
 
 use super::links::DrbdLink;
 use super::location::Domu;
@@ -24,12 +26,12 @@ impl<'a> Domu<'a> {
             let mut replicas = Vec::new();
             for on_host in &self.hosts {
                 if let Some(disk) = on_host.disk(name)
-                    && let Some(file) = disk.configured
+                    && let Some(configured) = disk.configured
                 {
                     replicas.push(HostReplica {
                         host: on_host.host,
                         replica: disk.replica,
-                        file,
+                        file: configured,
                     });
                 }
             }
@@ -60,7 +62,8 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// Whether a host that was asked for its data generations has failed to read one.
+    /// Whether a host has failed to read a data generation that is needed for a comparison. A host
+    /// whose release is too old to report generations does not count.
     pub(crate) fn has_unread_generation(&self) -> bool {
         let reporting_hosts = self
             .hosts
@@ -99,6 +102,7 @@ impl<'a> Domu<'a> {
             } else {
                 Problem::OutOfSync(note)
             };
+            // A mismatch concerns two hosts, and is listed under this one whichever they are.
             problems.push(self.problem_on(self.here(), problem));
         }
         problems
@@ -112,17 +116,20 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'_>,
     ) -> Vec<Problem> {
         let mut problems = Vec::new();
-        // Two peers whose disks return together can each wait for a resync from the other.
-        if let Some((peer, file)) = disk.replica.peer_without_resync().zip(disk.configured) {
+        // The disks of two peers have come back at the same time, and only the disk on `on_host` is
+        // good. Each peer can then wait for ever for a resync from the other.
+        if let Some(peer) = disk.replica.peer_without_resync()
+            && let Some(configured) = disk.configured
+        {
             let what = msg!(
                 "not replicated to {}, whose disk is Inconsistent and gets no resync",
                 DrbdLink::of(peer, disk.configured).display_name()
             );
-            let resync = Advice::Fix(verify::resync_command(file, &peer.name));
+            let resync = Advice::Fix(verify::resync_command(configured, &peer.name));
             problems.push(Problem::OutOfSync(Note::new(what, [resync])));
         }
-        // DRBD 9 does not write to a peer that has stayed Consistent, as after a boot while a third
-        // host was absent. So this case needs three disks.
+        // A peer's disk can stay Consistent instead of UpToDate, as after a boot while a third host
+        // was absent. A Primary of DRBD 9 does not write to such a disk, so it falls behind.
         for link in &disk.links {
             if link.peer.is_some_and(lags_without_resync)
                 && disk.configured.is_some_and(ResourceConfig::has_three_disks)
@@ -158,9 +165,11 @@ impl<'a> Domu<'a> {
     }
 }
 
+/// Whether the resource has three or more disks, and DRBD shows this one and that of a connected
+/// peer as good. Their data generations may differ all the same.
 fn may_have_hidden_mismatch(disk: &DiskOnHost<'_>) -> bool {
     disk.configured
-        .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
+        .is_some_and(|configured| disk.replica.may_have_hidden_mismatch(configured))
 }
 
 fn lacks_generation(disk: &DiskOnHost<'_>) -> bool {
@@ -169,5 +178,6 @@ fn lacks_generation(disk: &DiskOnHost<'_>) -> bool {
 
 /// Whether the peer's disk is only Consistent and lacks data, while DRBD sees no need for a resync.
 fn lags_without_resync(peer: &Peer) -> bool {
+    // "In sync" is only what DRBD's states say. Its bitmap can have marked blocks all the same.
     peer.is_in_sync() && peer.has_consistent_disk() && peer.out_of_sync_kib() > 0
 }

@@ -1,0 +1,97 @@
+//! What the checks of a migration have in common, whether it leaves this host or returns to it.
+
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
+use crate::core::health::Finding;
+use crate::core::lifecycle::configs;
+use crate::core::migration::Migration;
+use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::network;
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+
+/// The objections to a migration. `target` is `None` if that host did not answer.
+///
+/// A target that is in maintenance is checked as if it were not. The operator wants that
+/// maintenance, so it gets one warning about the host, and is no fault of each domU.
+pub(super) fn objections(
+    source: &DomuSnapshot,
+    target: Option<&DomuSnapshot>,
+    migration: &Migration,
+) -> Vec<Objection> {
+    let target = target.map(|target| DomuSnapshot {
+        maintenance: None,
+        ..target.clone()
+    });
+    // The checks that `--ignore` would name. `check` adds none.
+    let ignored: &[Check] = &[];
+    let mut objections = precheck::objections(source, target.as_ref(), migration, ignored);
+    if let Some(target) = &target {
+        precheck::note_if_cold_works(&mut objections, source, target, migration, ignored);
+    }
+    objections
+}
+
+/// Turns an objection to a migration into a finding.
+pub(super) fn finding(about: &Subject, objection: &Objection) -> Finding {
+    let word = word_for(objection.check);
+    let (mut what, advice) = (objection.what.clone(), objection.advice.clone());
+    if objection.can_move_cold {
+        what += msg!("; it can move with --cold");
+    }
+    match objection.check {
+        // It will end by itself.
+        Check::Busy => Finding::warning(about, word, Note::new(what, [advice])),
+        _ => Finding::fault(about, word, Note::new(what, [advice])),
+    }
+}
+
+/// The word by which `check --json` names the kind of a finding.
+fn word_for(check: Check) -> &'static str {
+    match check {
+        Check::Domu => "domu",
+        // An earlier migration is still in flight.
+        Check::Interrupted => "flight",
+        Check::Host | Check::Protocol | Check::Toolstack | Check::Versions => "versions",
+        Check::Busy => "busy",
+        Check::Name => "name",
+        Check::Drbd => "drbd",
+        // DRBD cannot allow two Primaries for the time of the migration, which is its "window".
+        Check::DualPrimary => "window",
+        Check::Memory => "memory",
+        Check::Config => "config",
+        Check::Bridges => "bridges",
+        Check::Disks => "disks",
+        Check::Cpu => "cpu",
+        Check::Devices => "devices",
+        Check::Files => "files",
+    }
+}
+
+/// Warns of the changes here of which `there` has not been told, and that a sync would send.
+pub(super) fn warn_of_missed_changes(
+    about: &Subject,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    for what in configs::missed_changes(here, there) {
+        let fix = OwnCommand::CheckSync.as_fix();
+        findings.push(Finding::warning(about, "config", Note::new(what, [fix])));
+    }
+}
+
+/// Warns of the settings of bridges, each once, however many domUs are on it.
+pub(super) fn warn_of_bridge_settings(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    for note in network::warnings(source, target) {
+        let finding = Finding::warning(&target.host, "bridges", note);
+        if !findings.contains(&finding) {
+            findings.push(finding);
+        }
+    }
+}

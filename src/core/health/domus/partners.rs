@@ -1,0 +1,211 @@
+//! Checks the migration of a domU from this host to each of its partners, as `migrate` would make
+//! it.
+
+use super::migration::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
+use crate::core::fleet::{Domu, Location};
+use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
+use crate::core::lifecycle::configs;
+use crate::core::migration::Migration;
+use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::MigrationState;
+use crate::msg;
+
+/// Reports first what concerns the domU whatever the partner, and then each partner.
+pub(super) fn check_migrations(
+    facts: &HostFacts<'_>,
+    checked: &CheckedDomu,
+    here: &DomuSnapshot,
+    on_all_hosts: &Domu<'_>,
+    findings: &mut Vec<Finding>,
+) {
+    let domu = &checked.domu;
+    let partners = checked.partners.iter();
+    let partners: Vec<PartnerCheck<'_>> = partners
+        .map(|host| PartnerCheck::new(facts, checked, host, here))
+        .collect();
+
+    let common = common_objections(&partners);
+    findings.extend(
+        common
+            .iter()
+            .map(|objection| finding(&domu.into(), objection)),
+    );
+    let is_stopped_away = has_stopped_while_away(on_all_hosts);
+    if let Some(entry) = &here.state_entry
+        && is_stopped_away
+    {
+        let what = msg!("stopped on {}", entry.host);
+        let advice = on_all_hosts.here().how_to_start(domu);
+        findings.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
+    }
+
+    // `migrate` refuses an entry that has a fault, and a domU that is stopped away is not here to
+    // be sent. The objections show neither, so the lack of one is not enough to call it ready.
+    let may_be_ready = !has_faulty_entry(facts, checked) && !is_stopped_away;
+    for partner in &partners {
+        let about = Subject::Migration(domu.clone(), partner.host.clone());
+        for objection in partner.objections_other_than(&common) {
+            findings.push(finding(&about, objection));
+        }
+        let Some(there) = partner.there else {
+            continue;
+        };
+        warn_about_partner(facts, domu, partner.host, here, there, findings);
+        if may_be_ready && partner.would_take_domu() {
+            let what = match here.running_domain() {
+                Some(_) => msg!("ready"),
+                None => msg!("ready, but stopped"),
+            };
+            findings.push(Finding::ready(&about, what));
+        }
+    }
+
+    // If no partner could be checked, the report might not mention the domU at all. That is no
+    // fault of the domU, because each unreachable peer has a finding of its own.
+    let is_unchecked =
+        |partner: &PartnerCheck<'_>| partner.there.is_none() && partner.objections.is_empty();
+    if here.running_domain().is_some() && partners.iter().all(is_unchecked) {
+        let what = msg!("not checked, its peers are unreachable");
+        findings.push(Finding::ok(domu, "domu", what));
+    }
+}
+
+fn has_faulty_entry(facts: &HostFacts<'_>, checked: &CheckedDomu) -> bool {
+    let mut faults = facts.table_faults.iter();
+    faults.any(|fault| Some(fault.line) == checked.table_line)
+}
+
+/// Whether the domU has migrated away, and has ended there without a `stop`.
+fn has_stopped_while_away(on_all_hosts: &Domu<'_>) -> bool {
+    on_all_hosts.here().has_state(MigrationState::Away)
+        && on_all_hosts.location == Location::Stopped
+        && !on_all_hosts.is_kept_off()
+}
+
+/// The objections that all partners have, if there are several partners. They come from a problem
+/// of this host, and are reported once.
+fn common_objections<'a>(partners: &'a [PartnerCheck<'_>]) -> Vec<&'a Objection> {
+    match partners {
+        [first, others @ ..] if !others.is_empty() => {
+            let is_common =
+                |objection: &&Objection| others.iter().all(|other| other.has(objection));
+            first.objections.iter().filter(is_common).collect()
+        }
+        _ => vec![],
+    }
+}
+
+/// Warns of what does not prevent the migration to `partner`, but may cause trouble afterwards.
+fn warn_about_partner(
+    facts: &HostFacts<'_>,
+    domu: &DomuName,
+    partner: &HostName,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    let about = Subject::Migration(domu.clone(), partner.clone());
+    warn_of_missed_changes(&about, here, there, findings);
+    if configs::has_other_disks_in_copy(here, there) {
+        let what = msg!(
+            "{} has taken it over, with other disks in its config",
+            there.host
+        );
+        findings.push(Finding::warning(
+            &about,
+            "config",
+            Note::new(what, [configs::advice_to_compare_configs()]),
+        ));
+    }
+    warn_of_bridge_settings(here, there, findings);
+    for what in precheck::cautions(here, there) {
+        findings.push(Finding::warning(&about, "guest", what));
+    }
+    // A partner that cannot reach this host at all has one finding for all domUs.
+    if precheck::has_no_way_back(here, there) && !facts.has_reverse_ssh_error(partner) {
+        let what = msg!(
+            "{} has no migration key, so {} cannot come back",
+            partner,
+            domu
+        );
+        let setup = OwnCommand::Setup(here.host.as_str()).as_fix().on(partner);
+        findings.push(Finding::warning(
+            &about,
+            "way-back",
+            Note::new(what, [setup]),
+        ));
+    }
+}
+
+/// The check of a domU's migration to one host of its entry.
+struct PartnerCheck<'a> {
+    host: &'a HostName,
+    /// The domU on that host. `None`: the host did not answer.
+    there: Option<&'a DomuSnapshot>,
+    objections: Vec<Objection>,
+}
+
+impl<'a> PartnerCheck<'a> {
+    fn new(
+        facts: &'a HostFacts<'_>,
+        checked: &CheckedDomu,
+        host: &'a HostName,
+        here: &DomuSnapshot,
+    ) -> PartnerCheck<'a> {
+        let there = facts.snapshot_on(host, checked);
+        let migration = Migration {
+            has_custom_transport: checked.has_custom_transport,
+            ..Migration::to(host, facts.here.now)
+        };
+        let mut objections = objections(here, there, &migration);
+        // A partner that was asked and did not answer has a finding of its own, which covers its
+        // DRBD connections too. But without a migration key no partner can answer, and then all
+        // objections are kept.
+        let is_reported_as_unreachable = there.is_none() && facts.key.state != KeyState::Missing;
+        if is_reported_as_unreachable {
+            objections.retain(is_about_domu_itself);
+        }
+        // `Check::Domu` objects to a domU that does not run. That is no fault, and is reported as
+        // "ready, but stopped". But it also reports what could not be read here, which is one.
+        let is_known_to_be_stopped = here.domains.is_empty() && here.read_errors.is_empty();
+        if is_known_to_be_stopped {
+            objections.retain(|objection| objection.check != Check::Domu);
+        }
+        PartnerCheck {
+            host,
+            there,
+            objections,
+        }
+    }
+
+    /// Whether the host has answered, is not in maintenance, and has no objection that lasts. That
+    /// the domU is busy ends by itself.
+    fn would_take_domu(&self) -> bool {
+        let mut objections = self.objections.iter();
+        self.there.is_some_and(|there| there.maintenance.is_none())
+            && objections.all(|objection| objection.check == Check::Busy)
+    }
+
+    fn has(&self, objection: &Objection) -> bool {
+        self.objections.iter().any(|own| own.what == objection.what)
+    }
+
+    /// The objections for this partner that are not among those `reported` already.
+    fn objections_other_than(&self, reported: &[&Objection]) -> Vec<&Objection> {
+        let is_new = |own: &&Objection| !reported.iter().any(|other| other.what == own.what);
+        self.objections.iter().filter(is_new).collect()
+    }
+}
+
+/// Whether the objection is about the domU itself, and not about the way to a partner.
+fn is_about_domu_itself(objection: &Objection) -> bool {
+    matches!(
+        objection.check,
+        Check::Domu | Check::Interrupted | Check::Busy | Check::Disks | Check::Devices
+    )
+}

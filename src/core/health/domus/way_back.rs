@@ -1,0 +1,46 @@
+//! Checks the return of a domU that runs on another host, as `reverse` would make it.
+
+use super::migration::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
+use crate::core::advice::Note;
+use crate::core::diagnostic::Subject;
+use crate::core::health::{CheckedDomu, Finding, HostFacts};
+use crate::core::migration::{Migration, precheck};
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+
+/// Checks the migration from `host` back home.
+pub(super) fn check_return(
+    facts: &HostFacts<'_>,
+    checked: &CheckedDomu,
+    host: &HostName,
+    there: &DomuSnapshot,
+    here: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    let about = Subject::Return(checked.domu.clone(), host.clone());
+    let this_host = &here.host;
+    let migration = Migration {
+        home: Some(this_host.clone()),
+        ..Migration::to(this_host, facts.here.now)
+    };
+    warn_of_missed_changes(&about, here, there, findings);
+    warn_of_bridge_settings(there, here, findings);
+    let objections = objections(there, Some(here), &migration);
+    for objection in &objections {
+        // The messages say "here" and "there" as seen from the sending host.
+        let mut reported = finding(&about, objection);
+        reported.diagnostic.note.what = msg!("{} (reported by {})", reported.what(), host);
+        findings.push(reported);
+    }
+    // Apart from those checks, that host has to be willing to send the domU to this one.
+    if let Some(objection) = precheck::refusal_to_send(there, this_host) {
+        findings.push(Finding::fault(
+            &about,
+            "way-back",
+            Note::new(objection.what, [objection.advice]),
+        ));
+    } else if objections.is_empty() && here.maintenance.is_none() {
+        findings.push(Finding::ready(&about, msg!("ready to return")));
+    }
+}

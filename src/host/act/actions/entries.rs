@@ -1,0 +1,203 @@
+//! The actions on the domU's entry in the state file.
+//!
+//! On the target of a migration, [`expect_incoming`] writes the entry. Then either
+//! [`record_arrival`] or [`end_arrival_or_visit`] changes it, depending on how the migration ends.
+//!
+//! An entry lists the resources whose DRBD options are still to be restored, and must stay until
+//! they are. So these functions end an entry by giving it the state `Here`, which only means
+//! "cleanup pending". [`set_or_remove`] removes such an entry as soon as its list is empty.
+
+use super::ActionContext;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::{DrbdState, InspectError, drbd_state};
+use crate::host::store::{caps, migrate_tab, status_file};
+use crate::system::System;
+
+pub(super) fn write(system: &dyn System, entry: &StateEntry) -> Result<(), InspectError> {
+    status_file::update(system, |file| set_keeping_time(file, entry))
+}
+
+pub(super) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
+    status_file::update(system, |file| file.remove_entry(domu))
+}
+
+/// Notes that the options of this resource no longer have to be restored.
+pub(super) fn record_restored_options(
+    system: &dyn System,
+    domu: &DomuName,
+    resource: &ResourceName,
+) -> Result<(), InspectError> {
+    status_file::update(system, |file| {
+        if let Some(mut entry) = file.state_entry(domu).cloned() {
+            entry.resources_to_restore.retain(|name| name != resource);
+            set_or_remove(file, entry);
+        }
+    })
+}
+
+/// Notes that the domU is coming from the peer. `home` is its home, as the peer has told it.
+pub(super) fn expect_incoming(
+    system: &dyn System,
+    context: &ActionContext,
+    resources_to_restore: &[ResourceName],
+    home: &Option<HostName>,
+) -> Result<(), InspectError> {
+    let now = Moment::from(system.now());
+    status_file::update(system, |file| {
+        let before = file.state_entry(&context.domu);
+        let (state, home) = match before.map(|entry| entry.state) {
+            // The domU comes back to its home. `Returning` needs no `home` to say so.
+            Some(MigrationState::Away | MigrationState::Returning) => {
+                (MigrationState::Returning, None)
+            }
+            _ => (MigrationState::Arriving, home.clone()),
+        };
+        let entry = StateEntry {
+            resources_to_restore: resources_to_restore.to_vec(),
+            home,
+            // With this, the forwarding entry can be restored if the migration fails.
+            previous_host: before.and_then(forwarded_to),
+            ..StateEntry::new(&context.domu, state, &context.peer, now)
+        };
+        set_keeping_time(file, &entry);
+    })
+}
+
+/// The host to which this one has forwarded the domU, if it has.
+fn forwarded_to(entry: &StateEntry) -> Option<HostName> {
+    match entry.state {
+        MigrationState::Passed => Some(entry.host.clone()),
+        // An earlier `expect_incoming` has already replaced the forwarding entry.
+        MigrationState::Arriving => entry.previous_host.clone(),
+        _ => None,
+    }
+}
+
+/// Notes that the domU runs here now. At its home the entry ends, and elsewhere it is `Visiting`.
+pub(super) fn record_arrival(
+    system: &dyn System,
+    context: &ActionContext,
+) -> Result<(), InspectError> {
+    let this_host = &hostname::host(system)?;
+    // A migration that slows a domU saves its cap. If such a record is left from when the domU last
+    // went away, it does not describe the domain that has arrived.
+    let _ = caps::remove(system, &context.domu);
+    let drbd = context.drbd.clone();
+    let drbd = drbd.unwrap_or_else(|| drbd_state(system, this_host));
+    let now = Moment::from(system.now());
+    let is_in_table = migrate_tab::read(system)?.entry(&context.domu).is_some();
+    status_file::update(system, |file| {
+        let Some(mut entry) = file.state_entry(&context.domu).cloned() else {
+            return;
+        };
+        if !entry.is_unfinished() && !waits_since_failover_for(&entry, &context.peer) {
+            return;
+        }
+        forget_restored_resources(system, &drbd, &mut entry);
+        let is_home = match (entry.state, &entry.home) {
+            (MigrationState::Returning | MigrationState::Here, _) => true,
+            // The source has said where the home is.
+            (_, Some(home)) => home.same_host(this_host),
+            // An older release does not say that, so the table here decides.
+            (_, None) => is_in_table,
+        };
+        entry.state = if is_home {
+            MigrationState::Here
+        } else {
+            MigrationState::Visiting
+        };
+        entry.since = now;
+        entry.previous_host = None;
+        set_or_remove(file, entry);
+    })
+}
+
+/// Whether the entry waits for `peer` to clean up after a failover.
+///
+/// The peer died while it sent the domU, and a failover has started the domU here. This host has
+/// kept a `Here` entry since. When the peer is back and has cleaned up its side, it asks for
+/// [`record_arrival`] to end that entry.
+fn waits_since_failover_for(entry: &StateEntry, peer: &HostName) -> bool {
+    entry.state == MigrationState::Here && entry.host.same_host(peer)
+}
+
+/// Notes that the domU is not on this host, and is not coming. A migration to this host is taken
+/// back, so that the entry has its former state again. The entry of a visit ends.
+pub(super) fn end_arrival_or_visit(
+    system: &dyn System,
+    domu: &DomuName,
+) -> Result<(), InspectError> {
+    let drbd = drbd_state(system, &hostname::host(system)?);
+    let now = Moment::from(system.now());
+    status_file::update(system, |file| {
+        let Some(mut entry) = file.state_entry(domu).cloned() else {
+            return;
+        };
+        forget_restored_resources(system, &drbd, &mut entry);
+        match entry.state {
+            // The domU has not come home, so it is still away. `never_ran_here` was only about the
+            // arrival that is taken back.
+            MigrationState::Returning => {
+                entry.state = MigrationState::Away;
+                entry.never_ran_here = false;
+            }
+            MigrationState::Arriving => match entry.previous_host.take() {
+                // The forwarding entry is restored. Its time was not saved.
+                Some(forwarded_to) => {
+                    entry.state = MigrationState::Passed;
+                    entry.host = forwarded_to;
+                    entry.since = now;
+                    entry.never_ran_here = false;
+                }
+                // There is no forwarding entry to restore.
+                None => end_and_forget_home(&mut entry),
+            },
+            MigrationState::Visiting => end_and_forget_home(&mut entry),
+            // A forwarding entry ends too. It keeps its `home`: while its cleanup is pending, this
+            // host must not be taken for the home.
+            MigrationState::Passed => entry.state = MigrationState::Here,
+            // These are neither an arrival nor a visit.
+            MigrationState::Leaving | MigrationState::Away | MigrationState::Here => return,
+        }
+        set_or_remove(file, entry);
+    })
+}
+
+/// Ends an entry. Normally that removes it. If it has to stay for options that are still to be
+/// restored, it has no `home`, so [`StateEntry::home_for`] gives this host until then.
+fn end_and_forget_home(entry: &mut StateEntry) {
+    entry.state = MigrationState::Here;
+    entry.home = None;
+}
+
+/// Takes the resources off the entry's list that are down, or have the options of drbd.conf again.
+/// One that cannot be read stays on it.
+fn forget_restored_resources(system: &dyn System, drbd: &DrbdState, entry: &mut StateEntry) {
+    entry.resources_to_restore.retain(|name| {
+        drbd.replica_with_options(system, name)
+            .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.has_changed_options())
+    });
+}
+
+/// Sets an entry. It keeps its time if state and host stay the same, as when an action is repeated.
+fn set_keeping_time(file: &mut StateFile, entry: &StateEntry) {
+    let mut entry = entry.clone();
+    if let Some(present) = file
+        .state_entry(&entry.domu)
+        .filter(|present| present.state == entry.state && present.host == entry.host)
+    {
+        entry.since = present.since;
+    }
+    file.set_entry(entry);
+}
+
+/// Sets an entry, or removes it if it has ended and has no options left to restore.
+fn set_or_remove(file: &mut StateFile, entry: StateEntry) {
+    if entry.state == MigrationState::Here && entry.resources_to_restore.is_empty() {
+        file.remove_entry(&entry.domu)
+    } else {
+        file.set_entry(entry)
+    }
+}

@@ -1,0 +1,199 @@
+//! The actions on the options and the role of a DRBD resource. DRBD often refuses a command for a
+//! moment, so each of them makes several attempts.
+
+use super::ActionContext;
+use super::attempts::{AttemptError, attempt_error, final_error, retry, retryable_error};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::ResourceSnapshot;
+use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::system::System;
+use std::time::Duration;
+
+/// Which options a resource should have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WantedOptions<'a> {
+    DrbdConf,
+    /// Those for a live migration to or from this peer.
+    TwoPrimariesWith(&'a HostName),
+}
+
+/// What the caller has already read, so that an attempt need not read it again. Each part is used
+/// up by the first attempt that gets to it, so a retry does not rely on it.
+struct EarlierReadings<'a> {
+    drbd: Option<DrbdState>,
+    /// The resource with the options that it is assumed to have now.
+    snapshot: Option<&'a ResourceSnapshot>,
+}
+
+/// Restores the options of drbd.conf.
+pub(crate) fn restore_configured_options(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<(), Message> {
+    change_options(system, None, resource, WantedOptions::DrbdConf)
+}
+
+/// Sets the options, and checks that they are in force. `context` can only spare some reading.
+pub(super) fn change_options(
+    system: &dyn System,
+    context: Option<&ActionContext>,
+    resource: &ResourceName,
+    wanted: WantedOptions<'_>,
+) -> Result<(), Message> {
+    let mut earlier = EarlierReadings {
+        drbd: context.and_then(|context| context.drbd.clone()),
+        snapshot: context.and_then(|context| snapshot_with_known_options(context, resource)),
+    };
+    retry(system, Duration::from_secs(20), || {
+        try_to_change_options(system, &mut earlier, resource, wanted)
+    })
+}
+
+/// The caller's snapshot of a resource, if it tells which options are in force now.
+fn snapshot_with_known_options<'a>(
+    context: &'a ActionContext,
+    resource: &ResourceName,
+) -> Option<&'a ResourceSnapshot> {
+    let known = context.replicas.iter().find(|known| {
+        known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
+    })?;
+    // With more than two hosts, DRBD 9 has options for each connection. The caller keeps track of
+    // the peer's changes only in the options of the whole resource, so these may be out of date.
+    let has_options_by_connection = !known.connections.is_empty();
+    (!has_options_by_connection).then_some(known)
+}
+
+/// One attempt: finds out what has to change, changes it, and reads the options back.
+fn try_to_change_options(
+    system: &dyn System,
+    earlier: &mut EarlierReadings<'_>,
+    resource: &ResourceName,
+    wanted: WantedOptions<'_>,
+) -> Result<(), AttemptError> {
+    let changes_for = |snapshot: &ResourceSnapshot| match wanted {
+        WantedOptions::DrbdConf => snapshot.changes_to_restore(),
+        WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
+    };
+
+    // The resource is read even if its options are assumed. That gives DRBD's version, and checks
+    // that the resource is up.
+    let with_options = earlier.snapshot.is_none();
+    let (state, fresh) = read_replica(system, earlier.drbd.take(), resource, with_options)?;
+    let assumed = earlier.snapshot.take();
+    let before = assumed.unwrap_or(&fresh);
+    let Some(version) = state.major_version else {
+        return retryable_error("which DRBD this is could not be seen");
+    };
+    // DRBD 8.3 has no options that could be restored.
+    if wanted == WantedOptions::DrbdConf && version == DrbdVersion::V83 {
+        return Ok(());
+    }
+    let Some(changes) = changes_for(before) else {
+        return retryable_error(format!("the options of {resource} could not be read"));
+    };
+    // There is nothing to do if the options were just read, and are right. If that is only
+    // assumed, no command changes them either, but they still have to be read back.
+    if changes.is_empty() && assumed.is_none() {
+        return Ok(());
+    }
+
+    drbd::change_options(system, version, &before.configured, &changes).map_err(attempt_error)?;
+
+    let after = state.replica_with_options(system, resource);
+    let changes_left = after.as_ref().and_then(changes_for);
+    match changes_left.as_deref() {
+        Some([]) => Ok(()),
+        _ => retryable_error(format!("setting the options of {resource} had no effect")),
+    }
+}
+
+/// Promotes a resource. DRBD passes the permission for two Primaries on asynchronously, so it can
+/// refuse at first.
+pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+    retry(system, Duration::from_secs(10), || {
+        drbd::promote(system, resource).map_err(attempt_error)
+    })
+}
+
+/// Demotes a resource. The block backend, udev or multipath can hold the device a moment longer, so
+/// it is tried for 30 seconds.
+pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+    let read_afresh = || {
+        let with_options = false;
+        read_replica(system, None, resource, with_options).map(|(_, snapshot)| snapshot)
+    };
+    let mut is_first_attempt = true;
+    // Set if the last `drbdadm secondary` has found the device open. If the demotion fails, this
+    // replaces the error, because it has advice.
+    let mut held_open = None;
+    let result = retry(system, Duration::from_secs(30), || {
+        let snapshot = read_afresh()?;
+        if snapshot.replica.role == Role::Secondary {
+            return Ok(());
+        }
+        let still_not_secondary =
+            || retryable_error(format!("{resource} is still {}", snapshot.replica.role));
+        // The first attempt only waits: `block-drbd` may be demoting the resource already.
+        if is_first_attempt {
+            is_first_attempt = false;
+            return still_not_secondary();
+        }
+        let demoted = drbd::demote(system, resource);
+        held_open = match &demoted {
+            Err(error) => note_if_held_open(error, &snapshot),
+            Ok(_) => None,
+        };
+        demoted.map_err(attempt_error)?;
+        // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
+        if read_afresh()?.replica.role == Role::Secondary {
+            return Ok(());
+        }
+        still_not_secondary()
+    });
+    match held_open {
+        Some(note) if result.is_err() => Err(note.to_message()),
+        _ => result,
+    }
+}
+
+/// If the error is that the device is open: that error, with the advice how to find out who has it.
+fn note_if_held_open(error: &DrbdCommandError, snapshot: &ResourceSnapshot) -> Option<Note> {
+    if error.kind != DrbdFailureKind::HeldOpen {
+        return None;
+    }
+    let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
+    Some(Note::new(error.to_message(), [see]))
+}
+
+/// Reads a resource, and fails unless it is up. drbd.conf and the roles are taken from `drbd`, if
+/// given.
+pub(crate) fn read_replica(
+    system: &dyn System,
+    drbd: Option<DrbdState>,
+    resource: &ResourceName,
+    with_options: bool,
+) -> Result<(DrbdState, ResourceSnapshot), AttemptError> {
+    let drbd = match drbd {
+        Some(drbd) => drbd,
+        None => {
+            let this_host = hostname::host(system).map_err(|why| final_error(why.into()))?;
+            drbd_state(system, &this_host)
+        }
+    };
+    let snapshot = if with_options {
+        drbd.replica_with_options(system, resource)
+    } else {
+        drbd.replica_without_options(resource)
+    };
+    match snapshot {
+        _ if !drbd.read_errors.is_empty() => retryable_error(drbd.read_errors.join("; ")),
+        Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
+        Some(_) => retryable_error(format!("{resource} is not up here")),
+        None => retryable_error(format!("no resource {resource} in drbd.conf here")),
+    }
+}
