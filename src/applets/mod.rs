@@ -34,7 +34,8 @@ use std::ffi::{CString, OsStr, OsString};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// The names that `symlinks.sh` links in `bin`; a test compares the two lists.
+/// The names that `symlinks.sh` links in `bin`; a test compares the two lists. They are the first
+/// three applets. The others are only run by Xen and Pacemaker.
 pub const NAMES: [&str; 3] = [APPLETS[0].name, APPLETS[1].name, APPLETS[2].name];
 
 /// Runs a command line on the real system.
@@ -74,21 +75,23 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
     }
     let language = Language::from_environment(&|name| std::env::var(name).ok());
     let applet = Applet::read(&argv, &language);
-    let real = match &applet {
+    let system = match &applet {
         Ok(applet) => real_system(applet, language),
         Err(_) => RealSystem::new(None),
     };
-    let mut code = run_applet(&real, &real, &argv, applet, &Environment::of_this_process());
+    let console: &dyn Console = &system;
+    let environment = Environment::of_this_process();
+    let mut code = run_applet(&system, console, &argv, applet, &environment);
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
-    if let Some(why) = real.output_error()
+    if let Some(why) = system.output_error()
         && code == 0
     {
         let text = msg!(
             "the answer could not be written to standard output: {}",
             why
         );
-        real.print_message(To::Err, &text);
+        console.print_message(To::Err, &text);
         code = 1;
     }
     ExitCode::from(u8::try_from(code).unwrap_or(1))
@@ -171,6 +174,7 @@ fn run_applet(
         }
     };
     let global_options = applet.global_options();
+    // The command line is kept for advice that repeats it, such as to type it on another host.
     let typed = typed::command(&applet, argv);
     let context = Context {
         typed_command: typed.as_ref(),
@@ -179,6 +183,7 @@ fn run_applet(
         path: global_options.path.as_deref(),
         ..Context::new(system, console, environment)
     };
+    // The name is put in front of the text of a failure. `migrate2` is a verb of `xen-migrate`.
     let (name, result) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),

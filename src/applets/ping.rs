@@ -16,6 +16,20 @@ use crate::msg;
 use crate::peer::{PeerError, Pong, RemoteHost, failed_login, ssh};
 use crate::system::{System, To};
 
+/// Pings `host`, and prints its answer or why there is none.
+pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
+    let system = context.system;
+    let us = own_name_unless_peer(system, host)?;
+    print_ping_line(context, &us);
+    if !ssh::has_key(system, &us) {
+        let text = msg!("there is no migration key {}", ssh::key_path(&us));
+        let setup = OwnCommand::Setup(host.as_str()).as_fix();
+        return Err(Failure::new(Exit::Unreachable, text).with_advice(setup));
+    }
+    let answer = RemoteHost::new(system, &us, host).ping();
+    report_answer(context, &us, host, answer)
+}
+
 /// The name of this host. Fails if `peer` is this host.
 pub(super) fn own_name_unless_peer(
     system: &dyn System,
@@ -42,19 +56,6 @@ pub(super) fn failure_with_name_suggestion(
         Some(advice) => failure.with_advice(advice),
         None => failure,
     }
-}
-
-pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
-    let system = context.system;
-    let us = own_name_unless_peer(system, host)?;
-    print_ping_line(context, &us);
-    if !ssh::has_key(system, &us) {
-        let text = msg!("there is no migration key {}", ssh::key_path(&us));
-        let setup = OwnCommand::Setup(host.as_str()).as_fix();
-        return Err(Failure::new(Exit::Unreachable, text).with_advice(setup));
-    }
-    let answer = RemoteHost::new(system, &us, host).ping();
-    report_answer(context, &us, host, answer)
 }
 
 pub(super) fn print_ping_line(context: Context<'_>, us: &HostName) {
@@ -90,10 +91,11 @@ fn diagnose_failure(
 }
 
 /// Fails if the answer to a ping of `host` has come from this host, or from one with another name.
-fn check_who_answered(us: &HostName, host: &HostName, there: &Pong) -> CommandResult<()> {
-    let is_this_host = there.host == *us;
+fn check_who_answered(us: &HostName, host: &HostName, pong: &Pong) -> CommandResult<()> {
+    // This host would answer with exactly the name `us`, so `==` is enough.
+    let is_this_host = pong.host == *us;
     let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
-    let has_expected_name = is_address || there.host.same_host(host) || there.fqdn == host.as_str();
+    let has_expected_name = is_address || pong.host.same_host(host) || pong.fqdn == host.as_str();
     let check_address = Advice::Do(msg!("Check its address: getent hosts {}", host));
     if is_this_host {
         let text = msg!("{} leads to this host", host);
@@ -101,8 +103,8 @@ fn check_who_answered(us: &HostName, host: &HostName, there: &Pong) -> CommandRe
     }
     if !has_expected_name {
         // A migration there would be refused for the same reason.
-        let text = msg!("{} says that it is {}", host, there.host);
-        let advice = login::advice_for_network_alias(host, &there.host).unwrap_or(check_address);
+        let text = msg!("{} says that it is {}", host, pong.host);
+        let advice = login::advice_for_network_alias(host, &pong.host).unwrap_or(check_address);
         return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
     Ok(())
@@ -117,15 +119,15 @@ pub(super) fn report_answer(
     answer: Result<Pong, PeerError>,
 ) -> CommandResult {
     let (system, console) = (context.system, context.console);
-    let there = answer.map_err(|error| diagnose_failure(system, us, host, error))?;
-    check_who_answered(us, host, &there)?;
+    let pong = answer.map_err(|error| diagnose_failure(system, us, host, error))?;
+    check_who_answered(us, host, &pong)?;
     signs_of_life::record(system, host, "it answers");
-    console.print_message(To::Out, &msg!("PONG from {} ...", there.fqdn));
+    console.print_message(To::Out, &msg!("PONG from {} ...", pong.fqdn));
     let our_version = env!("CARGO_PKG_VERSION");
-    if there.version != our_version {
+    if pong.version != our_version {
         let text = msg!(
             "note: xen-migrate {} there, {} here",
-            there.version,
+            pong.version,
             our_version
         );
         console.print_message(To::Err, &text);

@@ -1,7 +1,8 @@
 //! The steps of a migration. A plan is a list of [`Step`]s.
 //!
 //! The actions that a peer may be asked for have a word in the protocol
-//! ([`Action::to_request_word`], [`Action::from_request_word`]).
+//! ([`Action::to_request_word`], [`Action::from_request_word`]). Released versions send and read
+//! these words, so they cannot follow the names in the code: `open` is `AllowTwoPrimaries`.
 
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
@@ -17,8 +18,8 @@ pub enum Side {
     There,
 }
 
-/// What the receiver, `migrate2` on the target, does before the domU may run there. Empty if `xl`
-/// does not send the memory through `migrate2`.
+/// What the receiver, `migrate2` on the target, does before the domU may run there. If the memory
+/// does not pass through `migrate2`, as with `xm`, there is no receiver and all lists are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReceiveChecks {
     /// To be promoted when the memory is complete, so after the domU was suspended on the source.
@@ -34,6 +35,7 @@ pub struct ReceiveChecks {
 /// One change on one host, during a migration or its recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
+    // The state files.
     /// Write this entry to the state file here.
     WriteStateEntry(StateEntry),
     /// Remove the domU's entry from the state file here.
@@ -45,8 +47,14 @@ pub enum Action {
         /// The domU's home, if it is not the source.
         home: Option<HostName>,
     },
-    /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Also
-    /// disconnect from the third hosts that are unreachable.
+    /// On the target: save that the domU has arrived.
+    RecordArrival,
+    /// On the target: remove the entry of `ExpectIncoming`.
+    CancelIncoming,
+
+    // DRBD.
+    /// Allow two Primaries, and set fencing, so that DRBD does not promote while the peer is
+    /// unreachable. Also disconnect from the third hosts that are unreachable.
     AllowTwoPrimaries(ResourceName),
     /// Before a cold move: disconnect from the third hosts, which must be unreachable.
     DisconnectThirdHosts(ResourceName),
@@ -58,36 +66,27 @@ pub enum Action {
     ConnectTo(ResourceName, HostName),
     /// End a split brain with the named host by taking its data, if nothing was written here.
     TakeDataOf(ResourceName, HostName),
-    /// Copy the marked blocks and the data generation to the named host, which is connected.
+    /// Begin a resync to the named host, which is connected. It gets the blocks that DRBD has
+    /// marked as out of sync, and the data generation.
     Resync(ResourceName, HostName),
+    /// Make the resource Primary.
     Promote(ResourceName),
     /// Make the resource Secondary. Waits a moment if the device is still in use.
     Demote(ResourceName),
+
+    // Xen.
     /// Migrate the domU now.
     SendDomu(ReceiveChecks),
     /// Destroy a domain that has never run, or can never run again.
-    Destroy {
-        name_kind: DomainNameKind,
-        id: u32,
-    },
+    Destroy { name_kind: DomainNameKind, id: u32 },
     /// Rename `NAME--incoming` to `NAME` and let it run.
-    AdoptIncoming {
-        id: u32,
-    },
-    Unpause {
-        id: u32,
-    },
+    AdoptIncoming { id: u32 },
+    /// Let a migrated domain run that has its own name already, but is still paused.
+    Unpause { id: u32 },
     /// Let the suspended domain here, which is the only one left, continue under its own name.
-    Resume {
-        name_kind: DomainNameKind,
-        id: u32,
-    },
+    Resume { name_kind: DomainNameKind, id: u32 },
     /// On the target: end a receiver whose sender is gone.
     StopReceiver,
-    /// On the target: save that the domU has arrived.
-    RecordArrival,
-    /// On the target: remove the entry of `ExpectIncoming`.
-    CancelIncoming,
 }
 
 /// An action, and the host on which it is done.
@@ -118,11 +117,11 @@ impl Action {
     pub fn to_request_word(&self) -> Option<String> {
         Some(match self {
             Action::ExpectIncoming {
-                resources_to_restore: dual_primary_resources,
+                resources_to_restore,
                 home,
             } => {
                 let home = home.as_ref().map(|h| format!("@{h}")).unwrap_or_default();
-                format!("expect={}{home}", join(dual_primary_resources, ","))
+                format!("expect={}{home}", join(resources_to_restore, ","))
             }
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
             Action::DisconnectThirdHosts(r) => format!("hold-off={r}"),
@@ -150,55 +149,45 @@ impl Action {
         })
     }
 
-    /// Parses the word with which a peer asks for an action.
+    /// Parses the word with which a peer asks for an action: `NAME` or `NAME=VALUE`.
     pub(crate) fn from_request_word(word: &str) -> Option<Action> {
-        Some(match (word, word.split_once('=')) {
-            ("end-receiving", _) => Action::StopReceiver,
-            ("arrived", _) => Action::RecordArrival,
-            ("release", _) => Action::CancelIncoming,
-            (_, Some(("expect", list))) => {
-                let (names, home) = match list.split_once('@') {
-                    Some((names, home)) => (names, Some(home.parse().ok()?)),
-                    None => (list, None),
-                };
-                let mut dual_primary_resources = Vec::new();
-                if !names.is_empty() {
-                    for name in names.split(',') {
-                        dual_primary_resources.push(name.parse().ok()?);
-                    }
-                }
-                Action::ExpectIncoming {
-                    resources_to_restore: dual_primary_resources,
-                    home,
-                }
+        let Some((name, value)) = word.split_once('=') else {
+            return match word {
+                "end-receiving" => Some(Action::StopReceiver),
+                "arrived" => Some(Action::RecordArrival),
+                "release" => Some(Action::CancelIncoming),
+                _ => None,
+            };
+        };
+        Some(match name {
+            "expect" => parse_expect_incoming(value)?,
+            "open" => Action::AllowTwoPrimaries(value.parse().ok()?),
+            "hold-off" => Action::DisconnectThirdHosts(value.parse().ok()?),
+            "close" => Action::RestoreOptions(value.parse().ok()?),
+            "connect" => Action::Connect(value.parse().ok()?),
+            "connect-to" => {
+                let (resource, host) = parse_resource_at_host(value)?;
+                Action::ConnectTo(resource, host)
             }
-            (_, Some(("open", r))) => Action::AllowTwoPrimaries(r.parse().ok()?),
-            (_, Some(("hold-off", r))) => Action::DisconnectThirdHosts(r.parse().ok()?),
-            (_, Some(("close", r))) => Action::RestoreOptions(r.parse().ok()?),
-            (_, Some(("connect", r))) => Action::Connect(r.parse().ok()?),
-            (_, Some(("connect-to", link))) => {
-                let (r, host) = link.split_once('@')?;
-                Action::ConnectTo(r.parse().ok()?, host.parse().ok()?)
+            "take-data" => {
+                let (resource, host) = parse_resource_at_host(value)?;
+                Action::TakeDataOf(resource, host)
             }
-            (_, Some(("take-data", link))) => {
-                let (r, host) = link.split_once('@')?;
-                Action::TakeDataOf(r.parse().ok()?, host.parse().ok()?)
+            "resync" => {
+                let (resource, host) = parse_resource_at_host(value)?;
+                Action::Resync(resource, host)
             }
-            (_, Some(("resync", link))) => {
-                let (r, host) = link.split_once('@')?;
-                Action::Resync(r.parse().ok()?, host.parse().ok()?)
-            }
-            (_, Some(("primary", r))) => Action::Promote(r.parse().ok()?),
-            (_, Some(("secondary", r))) => Action::Demote(r.parse().ok()?),
-            (_, Some(("destroy-incoming", n))) => Action::Destroy {
+            "primary" => Action::Promote(value.parse().ok()?),
+            "secondary" => Action::Demote(value.parse().ok()?),
+            "destroy-incoming" => Action::Destroy {
                 name_kind: DomainNameKind::Incoming,
-                id: parse_domain_id(n)?,
+                id: parse_domain_id(value)?,
             },
-            (_, Some(("adopt", n))) => Action::AdoptIncoming {
-                id: parse_domain_id(n)?,
+            "adopt" => Action::AdoptIncoming {
+                id: parse_domain_id(value)?,
             },
-            (_, Some(("unpause", n))) => Action::Unpause {
-                id: parse_domain_id(n)?,
+            "unpause" => Action::Unpause {
+                id: parse_domain_id(value)?,
             },
             _ => return None,
         })
@@ -244,7 +233,31 @@ impl Action {
     }
 }
 
-/// Parses the id of a guest's domain. It refuses 0, which is Dom0, a sign, and leading zeros.
+/// Parses `RESOURCE,RESOURCE@HOME`. There may be no resources, and `@HOME` may be missing.
+fn parse_expect_incoming(text: &str) -> Option<Action> {
+    let (names, home) = match text.split_once('@') {
+        Some((names, home)) => (names, Some(home.parse().ok()?)),
+        None => (text, None),
+    };
+    let mut resources_to_restore = Vec::new();
+    if !names.is_empty() {
+        for name in names.split(',') {
+            resources_to_restore.push(name.parse().ok()?);
+        }
+    }
+    Some(Action::ExpectIncoming {
+        resources_to_restore,
+        home,
+    })
+}
+
+/// Parses `RESOURCE@HOST`.
+fn parse_resource_at_host(text: &str) -> Option<(ResourceName, HostName)> {
+    let (resource, host) = text.split_once('@')?;
+    Some((resource.parse().ok()?, host.parse().ok()?))
+}
+
+/// Parses the id of a guest's domain: plain digits without a leading zero. Dom0's id is refused.
 fn parse_domain_id(text: &str) -> Option<u32> {
     let id = text.parse::<u32>().ok()?;
     (id > 0 && id.to_string() == text).then_some(id)

@@ -14,34 +14,40 @@ pub enum Release {
     Current,
 }
 
-/// A feature that older releases lack.
+/// A feature that older releases lack. Each is described as what a peer with it does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ability {
-    /// Stop marks, `forget`, and configs that wait for `check --replace-config`.
+    /// It has `stop`, `start` and `forget`, and keeps stop marks. It also keeps a config that the
+    /// home offers, until `check --replace-config` puts that in place.
     Lifecycle,
+    /// It takes part in a migration with `--cold`.
     ColdMove,
-    /// The request `details`.
+    /// It answers the request `details`.
     DetailsRequest,
-    /// `--ignore` with `reverse`.
+    /// It accepts `--ignore` with `reverse`.
     IgnoreOnReverse,
-    /// The memory stream in frames, and with it `--bwlimit` and `--compress`.
+    /// It knows the memory stream in frames, and with it `--bwlimit` and `--compress`.
     FramedStream,
-    /// The peer is told the disks in use with the request to start a domU that moves cold.
+    /// When it is asked to start a domU after a cold move, it accepts a list of the resources that
+    /// the guest has used. It then refuses a config that lacks one of them.
     BootWithDisks,
-    /// The peer starts a domU that moves cold although its own table forwards it.
+    /// It starts a visitor after a cold move even if its own table has an entry for that domU which
+    /// does not name the source.
     ColdVisitWithEntry,
-    /// The peer says of each line that it prints what it is, and gives its figures as numbers.
+    /// It can tag each line of its output with the kind of that line, and send figures as numbers.
     TaggedLines,
-    /// As a target, the peer lifts the fencing towards a third replica that is away.
+    /// It can be the target of a migration while a third host with a replica is absent. For that it
+    /// lifts the fencing towards the third host.
     MigrationWithoutThirds,
-    /// `--max-pause` with `reverse`.
+    /// It accepts `--max-pause` with `reverse`.
     MaxPause,
-    /// The peer says what lies below a disk, and checks a shared resource at the handover.
+    /// It reports the block devices below a domU's disk, and checks a shared resource at the
+    /// handover.
     SharedDisks,
-    /// The peer reports the data generations of resources with three or more disks, and notes the
-    /// one that a dead host had.
+    /// It reports the data generations of resources with three or more disks, and notes the one
+    /// that a dead host had.
     DataGenerations,
-    /// The peer takes lists of domUs, and configs on standard input.
+    /// It takes lists of domUs, and configs on standard input.
     Lists,
 }
 
@@ -50,7 +56,8 @@ pub(crate) enum Ability {
 pub(crate) enum SendMethod {
     /// With its migration key: it checks and prepares the target, and guards the handover.
     WithKey,
-    /// With plain `xl migrate` over root's ssh, or with xend. The target has to do its own part.
+    /// With plain `xl migrate` over root's ssh, or with xend. Such a host cannot prepare the
+    /// target, so a target that asks it for a domU with `reverse` prepares itself.
     Keyless,
 }
 
@@ -62,6 +69,8 @@ pub(crate) struct PeerCapabilities {
 }
 
 impl Release {
+    /// The release of a version such as `0.2.1`. Any version that is not one of the older releases
+    /// is taken to be this one or a later one.
     pub(crate) fn from_version(version: &str) -> Release {
         if version.starts_with("0.1.") {
             Release::V0_1
@@ -104,6 +113,7 @@ impl PeerCapabilities {
 }
 
 impl DomuSnapshot {
+    /// The capabilities of the host that this snapshot is from.
     pub(crate) fn capabilities(&self) -> PeerCapabilities {
         PeerCapabilities {
             release: Release::from_version(&self.version),

@@ -15,16 +15,17 @@ use std::collections::HashMap;
 pub(super) fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
     let mut file_names = HashMap::new();
     for config in &fleet.here.configs {
-        file_names.insert(&config.domu, config.path.rsplit('/').next());
+        let file_name = config.path.rsplit('/').next().unwrap_or_default();
+        file_names.insert(&config.domu, file_name);
     }
     domus.sort_by_key(|domu| {
-        let file_name = file_names.get(domu).copied().flatten().unwrap_or_default();
+        let file_name = file_names.get(domu).copied().unwrap_or_default();
         start_order(&fleet.here.received_lists, domu, file_name)
     });
 }
 
-/// The warning for domUs that are `ready` to be started but are in no current list. It is only a
-/// guess that they were running on the `dead` hosts.
+/// The warning for domUs that are in no current list, so that it is only a guess that they were
+/// running on the `dead` hosts. It names only those in `ready`, which the failover is to start.
 pub(super) fn guessed_domus_warning(
     orphans: &Orphans,
     ready: &[DomuName],
@@ -45,11 +46,13 @@ pub(super) fn guessed_domus_warning(
 /// The warning for a domU whose config lacks disks that it was last using, according to the lists.
 /// A failover that names the domU starts it all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
+    // `None` stands for the config on this host.
     let reason = domu.skip_reason_for_other_disks(None)?;
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
 }
 
-/// Names the domUs of the dead hosts for which no host has a config. Returns whether there is one.
+/// Names the domUs that should run by the lists of the dead hosts, but for which neither this host
+/// nor another that has answered has a config. Returns whether there is such a domU.
 pub(super) fn report_domus_without_config(
     context: Context<'_>,
     args: &FailoverArgs,

@@ -19,6 +19,9 @@ use crate::peer::PeerFault;
 use crate::system::To;
 use crate::{fleet, msg};
 
+/// By how many spaces the advice below a warning is indented.
+const ADVICE_INDENT: usize = 2;
+
 /// The command whose mark the other hosts should have.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarkingCommand {
@@ -26,15 +29,15 @@ pub(super) enum MarkingCommand {
     Start,
 }
 
-/// Warns of each host that has not got the mark: it did not answer, has not saved it, or knows no
-/// marks.
+/// Warns of each host that has not got the mark of `command`: it did not answer, its release knows
+/// no marks, or the write to it is among the `failed_writes`.
 pub(super) fn warn_of_unnotified(
     context: Context<'_>,
     domu: &Domu<'_>,
-    verb: MarkingCommand,
-    unsaved: &[FailedPlacementWrite],
+    command: MarkingCommand,
+    failed_writes: &[FailedPlacementWrite],
 ) {
-    let same_command = match verb {
+    let same_command = match command {
         MarkingCommand::Stop => OwnCommand::Stop(&domu.name),
         MarkingCommand::Start => OwnCommand::Start(&domu.name),
     };
@@ -43,36 +46,40 @@ pub(super) fn warn_of_unnotified(
     for (host, no_answer) in domu.relevant_unanswered_hosts() {
         warnings.push(not_notified(
             host,
-            verb,
+            command,
             no_answer.describe_with_host(host),
             retry_later(host),
         ));
     }
-    // The first of the hosts is this one.
-    let other_hosts = &domu.hosts[1..];
-    for on_host in other_hosts {
-        if verb == MarkingCommand::Stop && !on_host.release.supports(Ability::Lifecycle) {
-            warnings.extend(older_version_warning(on_host));
+    // A release without marks keeps no domU off, so it has missed nothing after a `start`.
+    if command == MarkingCommand::Stop {
+        for on_host in domu.on_other_answering_hosts() {
+            if !on_host.release.supports(Ability::Lifecycle) {
+                warnings.extend(older_version_warning(on_host));
+            }
         }
     }
-    for FailedPlacementWrite { host, error, .. } in unsaved {
+    for FailedPlacementWrite { host, error, .. } in failed_writes {
         let advice = match error {
+            // The host is reachable, and has refused the mark from this one. So the advice is to
+            // type the command there.
             SaveError::OnPeer(error) if error.fault == PeerFault::Refused => {
                 same_command.as_fix().on(host)
             }
             _ => retry_later(host),
         };
-        warnings.push(not_notified(host, verb, error.message(), advice));
+        warnings.push(not_notified(host, command, error.message(), advice));
     }
     for Note { what, advice } in warnings {
         context
             .console
-            .print_with_advice(To::Warning, &what, &advice, 2);
+            .print_with_advice(To::Warning, &what, &advice, ADVICE_INDENT);
     }
 }
 
-fn not_notified(host: &HostName, verb: MarkingCommand, why: Message, advice: Advice) -> Note {
-    let what = match verb {
+/// The warning for a host that has missed the mark, with what it may do as a result.
+fn not_notified(host: &HostName, command: MarkingCommand, why: Message, advice: Advice) -> Note {
+    let what = match command {
         MarkingCommand::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
         MarkingCommand::Start => msg!(
             "Warning: {} was not told, and may keep it off: {}",
@@ -84,7 +91,7 @@ fn not_notified(host: &HostName, verb: MarkingCommand, why: Message, advice: Adv
 }
 
 /// The warning for a host with an older version. It knows no marks, and could start the domU from
-/// its config.
+/// its config. `None` if it shows no config.
 fn older_version_warning(on_host: &DomuOnHost<'_>) -> Option<Note> {
     let path = &on_host.snapshot?.config.found()?.path;
     let what = msg!(
@@ -100,32 +107,38 @@ fn older_version_warning(on_host: &DomuOnHost<'_>) -> Option<Note> {
 pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
     let mut marked_domus = placement::marks(context.system).into_keys();
     let has_mark_to_send = marked_domus.any(|domu| only.is_none_or(|only| *only == domu));
-    if has_mark_to_send
-        && !context.should_stop()
-        && let Ok(fleet) = fleet::ask_all(context, &Vec::from_iter(only.cloned()))
-    {
-        let console = VerbosityFilter {
-            console: context.console,
-            verbosity,
-        };
-        resend_missed_in_fleet(
-            Context {
-                console: &console,
-                ..context
-            },
-            &fleet,
-        );
+    if !has_mark_to_send || context.should_stop() {
+        return;
     }
+    // Without a name, the hosts are asked about all domUs.
+    let names = Vec::from_iter(only.cloned());
+    let Ok(fleet) = fleet::ask_all(context, &names) else {
+        return;
+    };
+    let console = VerbosityFilter {
+        console: context.console,
+        verbosity,
+    };
+    let filtered_context = Context {
+        console: &console,
+        ..context
+    };
+    resend_missed_in_fleet(filtered_context, &fleet);
 }
 
-/// Like `resend_missed`, with hosts that were asked already.
+/// Like [`resend_missed`], with hosts that were asked already. It prints the result for each host
+/// that is sent a mark.
 pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) {
     for domu in fleet.domus_named(fleet.here.marks.keys()) {
+        // If this host has the newest mark, the change has a write for each host that missed it.
         let change = changes(&domu, PlacementEvent::MarksCompared);
-        let unsaved =
-            placement::save(context.system, &change).unwrap_or_else(|required| vec![*required]);
+        // Any write that fails gives only a warning here.
+        let failed_writes = match placement::save(context.system, &change) {
+            Ok(failed_optional_writes) => failed_optional_writes,
+            Err(failed_required_write) => vec![*failed_required_write],
+        };
         for host in change.writes.iter().map(|write| &write.host) {
-            if let Some(failed) = unsaved.iter().find(|failed| failed.host == *host) {
+            if let Some(failed) = failed_writes.iter().find(|failed| failed.host == *host) {
                 context.warn(msg!("Warning: {}", failed.error.message()));
             } else if domu.is_kept_off() {
                 context.out(msg!("{} now keeps {} off.", host, domu.name));

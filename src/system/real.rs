@@ -1,34 +1,28 @@
-//! [`RealSystem`] implements the traits [`System`] and [`Console`] on the machine itself. The
-//! traits document the methods. Most of them only call another file of this folder, which does the
-//! work.
+//! [`RealSystem`] implements the trait [`System`] on the machine itself, and in `console` the trait
+//! `Console`. The traits document the methods. Most of them only call another file of `system`,
+//! which does the work.
+
+mod console;
 
 pub(crate) use crate::system::service::{
     EXIT_TIMED_OUT, close_inherited_fds_on_exec, exec_bound_to_parent,
 };
 
-use crate::core::message::Message;
-use crate::core::status_file::Moment;
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::StreamFollower;
 use crate::system::background::BackgroundProgram;
-use crate::system::signals::{Signals, is_readable};
+use crate::system::signals::Signals;
 use crate::system::xenstore;
 use crate::system::{
-    Background, Call, CallError, Console, FileAccess, Flow, LockError, LockGuard, LockHolder,
-    LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
+    Background, Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
 };
-use crate::system::{
-    files, lock, process, progress_bar, relay, service, wait, watch, wire, workers,
-};
-use indicatif::ProgressDrawTarget;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use crate::system::{files, lock, process, relay, service, wait, watch, wire, workers};
 use std::env;
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Write};
-use std::iter;
-use std::os::fd::AsFd;
+use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -78,16 +72,6 @@ impl RealSystem {
         self.output_error.get().map(String::as_str)
     }
 
-    /// Writes a line to standard output. An error does not end the program, which may be migrating
-    /// a domU.
-    fn print(&self, line: &str) {
-        if let Err(why) = write_line(io::stdout().lock(), line)
-            && why.kind() != io::ErrorKind::BrokenPipe
-        {
-            self.output_error.get_or_init(|| why.to_string());
-        }
-    }
-
     /// The path below the root folder.
     pub(crate) fn below_root(&self, path: &Path) -> PathBuf {
         match &self.root {
@@ -113,7 +97,8 @@ impl System for RealSystem {
     }
 
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        let Some(deadline) = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) else {
+        let deadline = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(deadline) = deadline else {
             return process::run(self, call);
         };
         let time_left = deadline.saturating_sub(self.clock());
@@ -233,8 +218,8 @@ impl System for RealSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        // Only plain files are read, and files of the kernel. `/proc/PID/fd/N` does not count as
-        // one of those, because it can be a link to anything, also to a terminal or a pipe.
+        // `files::read` refuses all but plain files, since others could block. Files in `/proc` are
+        // exempt from that test, except `/proc/PID/fd/N`: it can lead to a terminal or a pipe.
         let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
         let is_kernel_file = path.starts_with("/proc") && !is_descriptor;
         files::read(&self.below_root(path), is_kernel_file)
@@ -323,75 +308,6 @@ impl System for RealSystem {
     }
 }
 
-impl Console for RealSystem {
-    fn say(&self, to: To, line: &str) {
-        match to {
-            To::Out | To::Machine => self.print(line),
-            _ => drop(write_line(io::stderr().lock(), line)),
-        }
-    }
-
-    /// Formats a local time: `03:12` today, `Dec 18 03:12` before.
-    fn format_time(&self, at: Moment) -> String {
-        let local = |Moment(seconds): Moment| {
-            let seconds = i64::try_from(seconds).ok()?;
-            let time = jiff::Timestamp::from_second(seconds).ok()?;
-            Some(time.to_zoned(jiff::tz::TimeZone::system()))
-        };
-        let now = Moment::from(self.now());
-        match (local(at), local(now)) {
-            (Some(at), Some(now)) if at.date() == now.date() => at.strftime("%H:%M").to_string(),
-            (Some(at), _) => at.strftime("%b %e %H:%M").to_string(),
-            (None, _) => at.to_string(),
-        }
-    }
-
-    fn has_colors(&self) -> bool {
-        io::stdout().is_terminal() && !progress_bar::wants_plain_text()
-    }
-
-    fn is_closed(&self) -> bool {
-        // Without any event to wait for, poll(2) reports only errors and hangups.
-        let stdout = io::stdout();
-        let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
-        self.signals.is_hung_up() || poll(&mut fds, Some(&Timespec::default())) == Ok(1)
-    }
-
-    fn is_interactive(&self) -> bool {
-        io::stdin().is_terminal() && io::stderr().is_terminal()
-    }
-
-    fn confirm(&self, question: &Message) -> Option<bool> {
-        if !self.is_interactive() {
-            return None;
-        }
-        self.print_message(To::Err, question);
-        // Wait for the input before reading it, because Ctrl-C would not interrupt the read.
-        let stdin = io::stdin();
-        loop {
-            if self.is_stop_requested() || self.signals.is_hung_up() {
-                return Some(false);
-            }
-            if is_readable(iter::once(stdin.as_fd()), Duration::ZERO) == Ok(true) {
-                break;
-            }
-            self.signals
-                .wait_for(iter::once(stdin.as_fd()), self.timeouts.tick);
-        }
-        let mut answer = String::new();
-        stdin.read_line(&mut answer).ok()?;
-        Some(["y", "Y", "yes", "o", "O", "oui"].contains(&answer.trim()))
-    }
-
-    fn draw_target(&self) -> ProgressDrawTarget {
-        progress_bar::draw_target()
-    }
-
-    fn language(&self) -> &Language {
-        &self.language
-    }
-}
-
 /// The time limits of [`RealSystem`]. Tests use shorter ones.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timeouts {
@@ -432,12 +348,7 @@ impl Default for Timeouts {
     }
 }
 
-/// Writes the line at once, so that two processes do not mix their lines.
-fn write_line(mut to: impl Write, line: &str) -> io::Result<()> {
-    to.write_all(format!("{line}\n").as_bytes())?;
-    to.flush()
-}
-
+/// The steady clock, for time limits inside `system`. [`System::now`] is the wall clock.
 #[expect(
     clippy::disallowed_methods,
     reason = "this is the steady clock of System"

@@ -1,10 +1,12 @@
-//! The first half of `setup --install`: adds this host's key to authorized_keys on the peer.
+//! The first half of `setup --install`: adds this host's key to authorized_keys on the peer. The
+//! second half, `way_back`, adds the peer's key here.
 
 use super::command_to_repeat;
 use crate::applets::send_stream::SSH_ERROR;
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
+use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
@@ -19,13 +21,16 @@ const ALREADY_THERE: i32 = 42;
 /// script has printed.
 const OTHER_OPTIONS: i32 = 43;
 
+/// How long the login may take. A person may have to answer ssh's questions in this time.
+const LOGIN_TIME_LIMIT: Duration = Duration::from_secs(300);
+
 /// Adds `line` to root's authorized_keys on the peer, unless it is there already. The line holds
 /// this host's `public_key` with its options. Other lines are not changed. The login is root's own
 /// ssh, since the migration key does not work yet.
 ///
-/// ssh inherits our standard streams and our process group, so that it can ask for a password, a
-/// passphrase, or about a host key: in a group of its own it would be stopped by SIGTTOU
-/// (termios(3)). So only its exit code tells the result.
+/// ssh may have to ask for a password, a passphrase, or about a host key. So it stays in our
+/// process group: in one of its own it would be stopped by SIGTTOU (termios(3)). It also inherits
+/// our standard streams, which leaves only its exit code to tell the result.
 pub(super) fn install(
     context: Context<'_>,
     args: &SetupArgs,
@@ -35,6 +40,7 @@ pub(super) fn install(
 ) -> Result<(), Failure> {
     let system = context.system;
     let peer = &args.host;
+    // This command without `--install` prints the line, so that a person can add it.
     let again = command_to_repeat(args);
     // The script below has the line in single quotes.
     if line.contains('\'') {
@@ -58,30 +64,48 @@ pub(super) fn install(
          if grep -v '^[[:space:]]*#' authorized_keys | grep -F -e '{key}' >&2; then exit {OTHER_OPTIONS}; fi; \
          {{ [ ! -s authorized_keys ] || [ -z \"$(tail -c1 authorized_keys)\" ] || echo; printf '%s\\n' \"$line\"; }} >> authorized_keys"
     );
-    let mut call = root.call(&script).with_time_limit(Duration::from_secs(300));
+    let mut call = root.call(&script).with_time_limit(LOGIN_TIME_LIMIT);
     call.stdin = Input::Inherited;
     let output = system
         .run(&call)
         .map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
+    let console = context.console;
     match output.code() {
-        Some(0) => context.console.print_message(To::Out, &msg!("Key installed on {}.", peer)),
+        Some(0) => console.print_message(To::Out, &msg!("Key installed on {}.", peer)),
         Some(ALREADY_THERE) => {
-            context.console.print_message(To::Out, &msg!("Key already installed on {}.", peer));
+            console.print_message(To::Out, &msg!("Key already installed on {}.", peer));
         }
-        Some(OTHER_OPTIONS) => context.console.print_message(
-            To::Err,
-            &msg!("Warning: {} has this key already, with other options (the line above). No changes made.\n  \
-                 If the test below fails, change that line to: {}", peer, Message::command(line)),
-        ),
+        Some(OTHER_OPTIONS) => {
+            let warning = msg!(
+                "Warning: {} has this key already, with other options (the line above). No changes made.\n  \
+                 If the test below fails, change that line to: {}",
+                peer,
+                Message::command(line)
+            );
+            console.print_message(To::Err, &warning);
+        }
         code => {
-            let (exit, what) = match code {
-                Some(SSH_ERROR) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
-                Some(_) => (Exit::Failed, format!("on {peer} the line could not be written to /root/.ssh/authorized_keys")),
-            };
-            let text =
-                format!("{what} ({}, see above)\n  Add the line by hand: {again}", output.status);
+            let (exit, what) = describe_failure(code, peer);
+            let text = format!(
+                "{what} ({}, see above)\n  Add the line by hand: {again}",
+                output.status
+            );
             return Err(Failure::new(exit, text));
         }
     }
     Ok(())
+}
+
+/// Our own exit and what has failed, ssh or the script, if ssh has ended with this `code`.
+fn describe_failure(code: Option<i32>, peer: &HostName) -> (Exit, String) {
+    match code {
+        Some(SSH_ERROR) | None => (
+            Exit::Unreachable,
+            format!("root's own ssh to {peer} did not work"),
+        ),
+        Some(_) => (
+            Exit::Failed,
+            format!("on {peer} the line could not be written to /root/.ssh/authorized_keys"),
+        ),
+    }
 }

@@ -24,10 +24,23 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-/// The file that takes the place of the state file while a host whose `/etc` is full or read-only
-/// shuts down. The boot loses it; DRBD then keeps the domUs from being started here, as on any
-/// standby.
+/// The file that takes the place of the state file if `/etc` is full or read-only while this host
+/// shuts down, so that its domUs can still migrate away. It is in use unless it is missing or
+/// empty.
+///
+/// The reboot removes it, so the state file then does not say that those domUs are away. DRBD still
+/// keeps them from being started here, as it does on any standby.
 const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
+
+/// The name of the lock under which the state file is changed.
+const LOCK_NAME: &str = "record";
+
+/// A state file that was written under another host name.
+struct ForeignStateFile {
+    path: &'static str,
+    writer: HostName,
+    content: StateFile,
+}
 
 /// Whether the last change could not be written to `/etc/xen`.
 pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
@@ -36,38 +49,61 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
         .is_ok_and(|text| !text.is_empty())
 }
 
-/// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
-/// duplicate in `/var` counts. If both are missing, the state file is empty.
+/// Reads the state file. If the file in `/etc/xen` is missing or foreign, its duplicate counts. If
+/// both are missing, the state file is empty.
+///
+/// It is an error if there are only foreign files, unless they are harmless ([`are_harmless`]).
 pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StateFile, InspectError> {
     let mut foreign = Vec::new();
     for path in paths(system) {
-        let Some(status_file) = read_file(system, path)? else {
+        let Some(content) = read_file(system, path)? else {
             continue;
         };
-        if status_file.other_writer(us).is_some() {
-            foreign.push((path, status_file));
-            continue;
-        }
-        // An entry that names this host as the other one can only be a person's mistake. It is an
-        // error, because a search for the domU would follow it for ever.
-        let mut entries = status_file.state_entries.iter();
-        return match entries.find(|entry| entry.host.same_host(us)) {
-            None => Ok(status_file),
-            Some(entry) => Err(self_reference_error(path, &entry.domu)),
+        let Some(writer) = content.other_writer(us).cloned() else {
+            check_no_entry_names_us(path, &content, us)?;
+            return Ok(content);
         };
+        foreign.push(ForeignStateFile {
+            path,
+            writer,
+            content,
+        });
     }
-    let Some((path, last)) = foreign.last() else {
-        return Ok(StateFile::default());
+    if let Some(file) = foreign.last()
+        && !are_harmless(&foreign)
+    {
+        return Err(foreign_file_error(file.path, &file.writer, us));
+    }
+    Ok(StateFile::default())
+}
+
+/// Whether these files, which are all that this host has, say no more than missing ones. That is so
+/// if the host was renamed or cloned while no domU was migrated: even the duplicate is foreign, the
+/// files agree, and they have no entries.
+fn are_harmless(foreign: &[ForeignStateFile]) -> bool {
+    let Some(duplicate) = foreign.iter().find(|file| file.path == DUPLICATE_PATH) else {
+        // The file in `/etc/xen` may have been copied over one with entries of this host.
+        return false;
     };
-    // Every file that exists was written under another host name. That is an error, with one
-    // exception: the duplicate is foreign too, the files agree, and they have no entries. Then this
-    // host was renamed or cloned while no domU was migrated, and the files say no more than missing
-    // ones. A foreign file in `/etc/xen` alone may have overwritten entries of this host.
-    let is_empty = last.state_entries.is_empty() && foreign.iter().all(|(_, file)| file == last);
-    let is_harmless = is_empty && *path == DUPLICATE_PATH;
-    match &last.written_by {
-        Some(writer) if !is_harmless => Err(foreign_file_error(path, writer, us)),
-        _ => Ok(StateFile::default()),
+    let all_agree = foreign.iter().all(|file| file.content == duplicate.content);
+    all_agree && duplicate.content.state_entries.is_empty()
+}
+
+fn is_foreign(file: &StateFile, us: &HostName) -> bool {
+    file.other_writer(us).is_some()
+}
+
+/// Fails if an entry names this host as the other one, which can only be a person's mistake. A
+/// search for the domU would follow that entry for ever.
+fn check_no_entry_names_us(
+    path: &str,
+    file: &StateFile,
+    us: &HostName,
+) -> Result<(), InspectError> {
+    let mut entries = file.state_entries.iter();
+    match entries.find(|entry| entry.host.same_host(us)) {
+        Some(entry) => Err(self_reference_error(path, &entry.domu)),
+        None => Ok(()),
     }
 }
 
@@ -81,16 +117,16 @@ fn self_reference_error(path: &str, domu: &DomuName) -> InspectError {
     InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
 }
 
-/// The error for a file that the host `of` has written.
-fn foreign_file_error(path: &str, of: &HostName, us: &HostName) -> InspectError {
-    let what = msg!("{} belongs to {}, but this host is {}", path, of, us);
+/// The error for a foreign file, with advice for both of its causes.
+fn foreign_file_error(path: &str, writer: &HostName, us: &HostName) -> InspectError {
+    let what = msg!("{} belongs to {}, but this host is {}", path, writer, us);
     let status = Message::command(OwnCommand::StatusOfFleet.to_string());
     let copied = msg!(
         "If it was copied from {}: delete it, and run {}",
-        of,
+        writer,
         status
     );
-    let rename = format!("{} --renamed-from {of}", OwnCommand::Setup(us.as_str()));
+    let rename = format!("{} --renamed-from {writer}", OwnCommand::Setup(us.as_str()));
     let renamed = Advice::If(msg!("this host was renamed"), rename);
     InspectError::FaultyFile(Note::new(what, [Advice::Do(copied), renamed]))
 }
@@ -104,7 +140,8 @@ fn paths(system: &dyn System) -> [&'static str; 2] {
     }
 }
 
-/// Writes the new name of a host, which may be this one. Returns whether the file has changed.
+/// Puts the new name of a renamed host into the state file. That host may be a peer or this one.
+/// Returns whether the file has changed.
 pub(crate) fn rename_host(
     system: &dyn System,
     rename: HostRename<'_>,
@@ -117,13 +154,16 @@ pub(crate) fn rename_host(
         };
         let mut after = before.clone();
         rename.rename_in_entries(&mut after);
-        is_changed = after != before || before.other_writer(us).is_some();
+        // A file from before this host's renaming is written even if no entry changes, because
+        // that gives it the new name as its writer.
+        is_changed = after != before || is_foreign(&before, us);
         Ok(is_changed.then_some(after))
     })?;
     Ok(is_changed)
 }
 
-/// The state file that this host wrote before it was renamed, unless it has written one since.
+/// If this host is the renamed one, the state file that it wrote under its old name. [`read`] would
+/// take that file for another host's.
 fn read_under_old_name(
     system: &dyn System,
     rename: HostRename<'_>,
@@ -133,7 +173,12 @@ fn read_under_old_name(
     for path in paths(system) {
         files.extend(read_file(system, path)?);
     }
-    if !rename.new.same_host(us) || files.iter().any(|file| file.other_writer(us).is_none()) {
+    let is_this_host_renamed = rename.new.same_host(us);
+    if !is_this_host_renamed {
+        return Ok(None);
+    }
+    // A file that is not foreign counts as usual, such as one written since the renaming.
+    if !files.iter().all(|file| is_foreign(file, us)) {
         return Ok(None);
     }
     Ok(files
@@ -174,8 +219,8 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, Inspe
             "Correct the file, or move it away and run {}",
             OwnCommand::StatusOfFleet
         );
-        // This text may be printed after the words of a command or a peer. It is made plain text so
-        // that it can be wrapped there.
+        // Parts of the rendered faults are marked as commands, whose lines are never broken. But
+        // this error may be printed behind other text. As plain text it can be wrapped there.
         let what = Message::plain(Message::join(faults, "\n").english());
         InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
     })
@@ -211,7 +256,7 @@ fn write_under_lock(
 ) -> Result<(), InspectError> {
     let us = hostname::host(system)?;
     let limit = Duration::from_secs(10);
-    let _held = brief_lock(system, "record", "writing the record", limit)
+    let _held = brief_lock(system, LOCK_NAME, "writing the record", limit)
         .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))?;
     let Some(mut status_file) = change(&us)? else {
         return Ok(());
@@ -227,7 +272,7 @@ fn write_under_lock(
 }
 
 /// Writes the state file and its duplicate. If `/etc` cannot be written while this host shuts down,
-/// it writes [`IN_MEMORY`] instead, so that the domUs can still migrate away.
+/// it writes only [`IN_MEMORY`].
 fn write(system: &dyn System, text: &str) -> io::Result<()> {
     if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
         if shutdown_mark::why_shutting_down(system).is_none() {
@@ -236,6 +281,7 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
         system.log(&format!("{PATH}: could not be written: {why}"));
         return system.replace(Path::new(IN_MEMORY), text.as_bytes());
     }
+    // `/etc` can be written again, so the file in memory must not count any more.
     if is_only_in_memory(system) {
         system.replace(Path::new(IN_MEMORY), b"")?;
     }
@@ -246,7 +292,8 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Audits the duplicate of the state file. No command goes on without the state file itself.
+/// Audits the duplicate. The state file itself needs no audit: if it is damaged, [`read`] fails,
+/// and the command reports that error.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_text(OwnFile::StateFileCopy, DUPLICATE_PATH, |text| {
         let faults = status_file::parse(&plain_text::normalized_text(text.as_bytes())).err()?;

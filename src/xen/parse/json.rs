@@ -20,7 +20,7 @@ use serde_json::Value;
 /// configuration it cannot read, so the caller must compare the result with `xl list`.
 pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
     let parse_or_quote = |value| domain(value).ok_or_else(|| quote_unparsed(&value.to_string()));
-    match read(text)? {
+    match parse_json(text)? {
         Value::Array(domains) => domains.iter().map(parse_or_quote).collect(),
         other => Err(quote_unparsed(&other.to_string())),
     }
@@ -28,7 +28,7 @@ pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
 
 /// Reads `xl create -n`.
 pub fn config(text: &str) -> Result<DomuConfig, UnparsedOutput> {
-    let value = read(text)?;
+    let value = parse_json(text)?;
     // Older versions put it into an object with the id, as in `xl list -l`.
     let config = value.get("config").unwrap_or(&value);
     let stored =
@@ -42,7 +42,8 @@ pub fn config(text: &str) -> Result<DomuConfig, UnparsedOutput> {
     })
 }
 
-fn read(text: &str) -> Result<Value, UnparsedOutput> {
+/// Parses the text as JSON. The error for xl's older format, S-expressions, names the cause.
+fn parse_json(text: &str) -> Result<Value, UnparsedOutput> {
     if text.trim_start().starts_with('(') {
         // This format has neither scripts nor bridges (`xl_sxp.c`), so `drbd:web` could not be told
         // from another disk.
@@ -52,6 +53,7 @@ fn read(text: &str) -> Result<Value, UnparsedOutput> {
     serde_json::from_str(text).map_err(|error| error.to_string())
 }
 
+/// Reads one element of `xl list -l`: the id of a domain, and its config.
 fn domain(value: &Value) -> Option<StoredDomainConfig> {
     let id = match &value["domid"] {
         Value::Null => None,
@@ -62,19 +64,20 @@ fn domain(value: &Value) -> Option<StoredDomainConfig> {
 
 /// Reads the JSON config of one domain.
 fn parse_stored_config(config: &Value, id: Option<u32>) -> Option<StoredDomainConfig> {
-    let (create, build) = (&config["c_info"], &config["b_info"]);
+    let (c_info, b_info) = (&config["c_info"], &config["b_info"]);
     let mut bridges = Vec::new();
     for nic in entries(&config["nics"])? {
-        let text = |key: &str| nic[key].as_str().unwrap_or_default();
+        let script = nic["script"].as_str().unwrap_or_default();
         let backend = backend_domain(nic).unwrap_or_default();
         let bridge = nic["bridge"].as_str().unwrap_or(DEFAULT_BRIDGE);
-        add_bridge(&mut bridges, bridge, text("script"), &backend);
+        add_bridge(&mut bridges, bridge, script, &backend);
     }
-    let (kind, disks) = (kind(create, build), disks(config)?);
+    let kind = kind(c_info, b_info);
+    let disks = disks(config)?;
     Some(StoredDomainConfig {
         name: name(config)?,
         id,
-        uuid: create["uuid"].as_str().map(str::to_ascii_lowercase),
+        uuid: c_info["uuid"].as_str().map(str::to_ascii_lowercase),
         needs: needs(config, kind.as_deref(), &disks),
         kind,
         disks,
@@ -100,28 +103,31 @@ fn entries(value: &Value) -> Option<&[Value]> {
 }
 
 /// The type of the domain: `pv`, `pvh` or `hvm`. `None` if the config does not tell.
-fn kind(create: &Value, build: &Value) -> Option<String> {
-    let word = match create["type"].as_str().unwrap_or_default() {
+fn kind(c_info: &Value, b_info: &Value) -> Option<String> {
+    let word = match c_info["type"].as_str().unwrap_or_default() {
         // Xen 4.4 to 4.9 had PVH as a kind of PV.
-        "pv" if parse_flag(&create["pvh"]) == Some(true) => "pvh",
+        "pv" if parse_flag(&c_info["pvh"]) == Some(true) => "pvh",
         // Without a type in `c_info`, a key such as `type.hvm` in `b_info` tells it.
         "" => ["pv", "pvh", "hvm"]
             .into_iter()
-            .find(|kind| build.get(format!("type.{kind}")).is_some())?,
+            .find(|kind| b_info.get(format!("type.{kind}")).is_some())?,
         word => word,
     };
     Some(word.to_string())
 }
 
 fn disk(value: &Value) -> Option<DomainDisk> {
-    let text = |key: &str| match &value[key] {
+    // A missing key counts as an empty string.
+    let string_at = |key: &str| match &value[key] {
         Value::Null => Some(""),
         text => text.as_str(),
     };
     Some(DomainDisk {
-        vdev: text("vdev").filter(|vdev| !vdev.is_empty())?.to_string(),
-        target: text("pdev_path")?.to_string(),
-        script: script_name(text("script")?),
+        vdev: string_at("vdev")
+            .filter(|vdev| !vdev.is_empty())?
+            .to_string(),
+        target: string_at("pdev_path")?.to_string(),
+        script: script_name(string_at("script")?),
         cdrom: parse_flag(&value["is_cdrom"])?,
         writable: parse_flag(&value["readwrite"])?,
         backend_domain: backend_domain(value),

@@ -1,0 +1,322 @@
+//! A resource as the kernel of one host shows it: the [`Replica`], with its own [`Volume`]s and
+//! what it knows of each [`Peer`].
+
+use crate::core::drbd::generation::DataGeneration;
+use crate::core::drbd::{Connection, Disk, Replication, ResourceConfig, Role, Suspension};
+use crate::core::names::ResourceName;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A volume of a resource on this host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    pub number: u32,
+    /// The minor number of the device. `None`: DRBD does not show it.
+    pub minor: Option<u32>,
+    pub disk: Disk,
+    /// Whether the volume has a quorum. `None`: DRBD does not show it, as before version 9.
+    pub quorum: Option<bool>,
+}
+
+/// A volume on a peer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerVolume {
+    pub number: u32,
+    pub disk: Disk,
+    pub replication: Replication,
+    /// DRBD 9: it has no disk on purpose (`peer-client:yes`).
+    #[serde(default)]
+    pub client: bool,
+    /// How much is out of sync with the peer, in KiB: written here without it, or found different
+    /// by an online verify. During a resync it is what is left to copy. `None`: not shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "unsent")]
+    pub out_of_sync_kib: Option<u64>,
+    /// The progress of a resync or an online verify, in hundredths of a percent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "done")]
+    pub sync_progress: Option<u16>,
+}
+
+impl PeerVolume {
+    /// Whether DRBD has compared this disk with the one here, and marked the older one as such.
+    ///
+    /// If the peer's disk is not attached, the hosts connect without comparing (`drbd_receiver.c`,
+    /// `receive_state`: no handshake below `D_NEGOTIATING`). The disk here then says UpToDate even
+    /// if the peer's has newer data. A client has no data, so there is nothing to compare.
+    fn is_compared(&self) -> bool {
+        self.client
+            || matches!(
+                self.disk,
+                Disk::Inconsistent | Disk::Outdated | Disk::Consistent | Disk::UpToDate
+            )
+    }
+}
+
+/// The name of the only peer of DRBD 8, for which the kernel has no name.
+pub(crate) const UNNAMED_PEER: &str = "peer";
+
+/// The connection to another host of a resource, and what DRBD here knows of that host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// The name of the connection, or [`UNNAMED_PEER`].
+    pub name: String,
+    pub connection: Connection,
+    /// The peer's role as shown here, which can be ten seconds late.
+    pub role: Role,
+    pub volumes: Vec<PeerVolume>,
+}
+
+impl Peer {
+    /// Whether the kernel has a name for it (DRBD 9).
+    pub(crate) fn is_named(&self) -> bool {
+        self.name != UNNAMED_PEER
+    }
+
+    /// Whether the peer has no disk on purpose, like a tiebreaker that only votes for the quorum.
+    pub fn is_client(&self) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
+    }
+
+    /// How many KiB are marked as out of sync although the peer's disk is UpToDate. An online
+    /// verify marks such blocks, and DRBD does not copy them by itself. Unlike
+    /// [`Peer::out_of_sync_kib`], this leaves out what waits for a connection or a resync.
+    pub(crate) fn differing_kib(&self) -> u64 {
+        self.volumes
+            .iter()
+            .filter(|volume| volume.disk == Disk::UpToDate && volume.replication.is_established())
+            .filter_map(|volume| volume.out_of_sync_kib)
+            .sum()
+    }
+
+    /// Whether all disks of the peer are UpToDate or Consistent, and their replication is
+    /// `Established`: they are connected, and neither a resync nor an online verify is running.
+    pub(crate) fn is_in_sync(&self) -> bool {
+        !self.volumes.is_empty()
+            && self.volumes.iter().all(|volume| {
+                volume.disk.may_be_newest() && volume.replication == Replication::Established
+            })
+    }
+
+    /// Whether a disk of the peer is Consistent. A Primary of DRBD 9 does not write to such a disk.
+    pub(crate) fn has_consistent_disk(&self) -> bool {
+        self.volumes
+            .iter()
+            .any(|volume| volume.disk == Disk::Consistent)
+    }
+
+    /// How many KiB this host has marked as out of sync with the peer, whatever its state.
+    pub(crate) fn out_of_sync_kib(&self) -> u64 {
+        self.volumes
+            .iter()
+            .filter_map(|volume| volume.out_of_sync_kib)
+            .sum()
+    }
+
+    /// The peer's name in messages.
+    pub fn display_name(&self) -> &str {
+        if self.is_named() {
+            &self.name
+        } else {
+            "the other host"
+        }
+    }
+}
+
+/// A resource on this host, as the kernel shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replica {
+    pub resource: ResourceName,
+    /// `Unknown` if the resource is not up.
+    pub role: Role,
+    pub volumes: Vec<Volume>,
+    pub peers: Vec<Peer>,
+    /// Whether DRBD 9 would permit a promotion. `None`: not shown. With `quorum off` it proves
+    /// nothing, because DRBD then says yes even while StandAlone.
+    pub may_promote: Option<bool>,
+    /// Why reads and writes are suspended. A Secondary without a quorum has a reason, too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspended: Vec<Suspension>,
+    /// A line of DRBD's output that this version does not understand. It may mean that another host
+    /// uses the resource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "strange")]
+    pub unrecognized_line: Option<String>,
+    /// The data generation from the metadata. Only commands that compare the disks of several hosts
+    /// read it, and only if [`Replica::may_have_hidden_mismatch`]. Older releases do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_generation: Option<DataGeneration>,
+}
+
+impl Replica {
+    /// A resource of which nothing is known, as if it were not up.
+    pub fn unknown(resource: &ResourceName) -> Replica {
+        Replica {
+            resource: resource.clone(),
+            role: Role::Unknown,
+            volumes: vec![],
+            peers: vec![],
+            may_promote: None,
+            suspended: vec![],
+            unrecognized_line: None,
+            data_generation: None,
+        }
+    }
+
+    /// Whether the kernel knows the resource.
+    pub(crate) fn is_up(&self) -> bool {
+        !self.volumes.is_empty() || self.role != Role::Unknown
+    }
+
+    /// Whether there is a peer, and every peer is connected.
+    pub fn is_connected(&self) -> bool {
+        !self.peers.is_empty()
+            && self
+                .peers
+                .iter()
+                .all(|p| p.connection == Connection::Connected)
+    }
+
+    pub(crate) fn has_connected_peer(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|p| p.connection == Connection::Connected)
+    }
+
+    /// Whether the replica does not try to connect to one of its peers.
+    pub fn is_standalone(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|p| p.connection == Connection::StandAlone)
+    }
+
+    pub fn is_up_to_date(&self) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
+    }
+
+    /// Whether every local disk is attached, and nothing says that another has newer data.
+    pub(crate) fn may_be_newest(&self) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())
+    }
+
+    /// Whether a connected disk may disagree with this one although DRBD does not show it. That
+    /// happens only with three or more disks, see [`mismatch`](super::mismatch).
+    pub(crate) fn may_have_hidden_mismatch(&self, file: &ResourceConfig) -> bool {
+        file.has_three_disks()
+            && self.peers.len() > 1
+            && self.may_be_newest()
+            && self.peers_in_sync().next().is_some()
+    }
+
+    /// Whether a disk here is being resynced from a peer, or is about to be.
+    pub(crate) fn is_resync_target(&self) -> bool {
+        let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
+        volumes.any(|volume| volume.replication.is_resync_target())
+    }
+
+    /// A connected peer that is Inconsistent and gets no resync, although the disk here is good.
+    ///
+    /// When the disks of two peers return together, each can wait for ever for a resync from the
+    /// other. This host then shows that no peer is UpToDate, and yet no resync is running.
+    pub(crate) fn peer_without_resync(&self) -> Option<&Peer> {
+        if !self.is_up_to_date() || self.peers.len() < 2 {
+            return None;
+        }
+        let is_waiting =
+            |v: &PeerVolume| v.replication == Replication::Established && v.disk != Disk::UpToDate;
+        let mut peer_volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
+        if !peer_volumes.all(is_waiting) {
+            return None;
+        }
+        self.peers
+            .iter()
+            .find(|peer| peer.volumes.iter().any(|v| v.disk == Disk::Inconsistent))
+    }
+
+    pub(crate) fn peers_in_sync(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| peer.is_in_sync())
+    }
+
+    /// Whether the disks of all peers are UpToDate, and no resync is running. A tiebreaker has no
+    /// disk and is passed over, but at least one peer must have one.
+    pub(crate) fn peers_are_up_to_date(&self) -> bool {
+        let is_current = |volume: &PeerVolume| {
+            volume.client || (volume.disk == Disk::UpToDate && volume.replication.is_established())
+        };
+        let has_peer_with_disk = self.peers.iter().any(|peer| !peer.is_client());
+        has_peer_with_disk
+            && self
+                .peers
+                .iter()
+                .all(|peer| !peer.volumes.is_empty() && peer.volumes.iter().all(is_current))
+    }
+
+    /// A volume of a connected peer that has not been compared with the one here.
+    pub(crate) fn uncompared_peer_volume(&self) -> Option<(&Peer, &PeerVolume)> {
+        let connected = self
+            .peers
+            .iter()
+            .filter(|p| p.connection == Connection::Connected);
+        connected
+            .flat_map(|p| p.volumes.iter().map(move |v| (p, v)))
+            .find(|(_, v)| !v.is_compared())
+    }
+
+    /// The state in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
+    pub fn describe(&self) -> String {
+        if !self.is_up() {
+            return format!("{} is not up", self.resource);
+        }
+        // Joins the states of several volumes or peers: `UpToDate+Diskless`.
+        fn list<T: fmt::Display>(words: impl Iterator<Item = T>) -> String {
+            let mut words: Vec<String> = words.map(|word| word.to_string()).collect();
+            words.dedup();
+            if words.is_empty() {
+                "?".to_string()
+            } else {
+                words.join("+")
+            }
+        }
+        let (name, role) = (&self.resource, &self.role);
+        let peer_volumes = || self.peers.iter().flat_map(|p| &p.volumes);
+        let peer_roles = list(self.peers.iter().map(|p| &p.role));
+        let connections = list(self.peers.iter().map(|p| &p.connection));
+        let disks = list(self.volumes.iter().map(|v| &v.disk));
+        let peer_disks = list(peer_volumes().map(|v| &v.disk));
+        let copying: String = peer_volumes()
+            .filter(|v| !matches!(v.replication, Replication::Established | Replication::Off))
+            .map(|v| format!(" {}", v.replication))
+            .collect();
+        format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
+    }
+
+    /// Whether some peer has [`Peer::differing_kib`].
+    pub(crate) fn differs_from_a_peer(&self) -> bool {
+        let mut peers = self.peers.iter();
+        peers.any(|peer| peer.differing_kib() > 0)
+    }
+
+    /// How much was written here without that peer, in KiB. DRBD marks it in the bitmap of the
+    /// disk. `None` if a disk here is not attached, or DRBD does not show the amount.
+    pub(crate) fn kib_written_without(&self, peer: &Peer) -> Option<u64> {
+        if self.volumes.is_empty() {
+            return None;
+        }
+        let mut written = 0;
+        for volume in &self.volumes {
+            let peer_volume = peer.volumes.iter().find(|v| v.number == volume.number)?;
+            let has_bitmap = matches!(
+                volume.disk,
+                Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
+            );
+            if !has_bitmap {
+                return None;
+            }
+            written += peer_volume.out_of_sync_kib?;
+        }
+        Some(written)
+    }
+
+    /// Whether any peer is shown as Primary.
+    pub(crate) fn peer_is_primary(&self) -> bool {
+        self.peers.iter().any(|p| p.role == Role::Primary)
+    }
+}

@@ -1,0 +1,302 @@
+//! A resource as drbd.conf defines it, and what of that the kernel lacks. "The file" always means
+//! drbd.conf.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::policies::SplitBrainPolicies;
+use crate::core::drbd::{Options, Peer, Protocol, Replica, connect};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, join};
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A resource as drbd.conf defines it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResourceConfig {
+    pub resource: ResourceName,
+    /// The volumes on this host.
+    pub volumes: Vec<ConfiguredVolume>,
+    /// The options of the file, else DRBD's defaults. Of several connections the weakest `fencing`
+    /// counts, and two Primaries are allowed if one of them allows it.
+    pub options: Options,
+    /// Every other host of the resource.
+    #[serde(default)]
+    pub peers: Vec<ConfiguredPeer>,
+    /// DRBD 9, `auto-promote`.
+    pub auto_promote: bool,
+    /// DRBD 9: `quorum` is not `off`, its default. With `off` the kernel always shows `quorum:yes`.
+    #[serde(default)]
+    pub quorum: bool,
+}
+
+impl ResourceConfig {
+    /// The names of the other hosts, if the file has any.
+    pub fn hosts(&self) -> impl Iterator<Item = &String> {
+        self.peers.iter().flat_map(|peer| &peer.hosts)
+    }
+
+    pub(crate) fn has_host(&self, host: &HostName) -> bool {
+        self.peer_on(host).is_some()
+    }
+
+    /// Whether the file names that host, or has a `floating` peer, which can be any host.
+    pub(crate) fn may_have_host(&self, host: &HostName) -> bool {
+        self.has_host(host) || self.is_floating()
+    }
+
+    /// Whether this host and at least two that it connects to have a disk.
+    pub(crate) fn has_three_disks(&self) -> bool {
+        let others = self
+            .peers
+            .iter()
+            .filter(|peer| peer.has_connection && !peer.diskless);
+        !self.has_diskless_volume() && others.count() > 1
+    }
+
+    /// Whether the file has addresses, and no host names.
+    pub(crate) fn is_floating(&self) -> bool {
+        let is_unnamed = |peer: &ConfiguredPeer| peer.name.is_none() && peer.hosts.is_empty();
+        self.peers.iter().any(is_unnamed)
+    }
+
+    /// The section of the file that names `host`.
+    pub(crate) fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+        self.peers.iter().find(|peer| {
+            peer.hosts
+                .iter()
+                .filter_map(|name| name.parse::<HostName>().ok())
+                .any(|name| name.same_host(host))
+        })
+    }
+
+    /// The section of the only other host, whatever the file calls it. With several other hosts it
+    /// is the section that names `host`.
+    pub(crate) fn peer_on_or_only_peer(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+        match self.peers.as_slice() {
+            [only] => Some(only),
+            _ => self.peer_on(host),
+        }
+    }
+
+    /// Whether the file asks for a quorum, and the kernel does not show one.
+    pub(crate) fn lacks_quorum(&self, replica: &Replica) -> bool {
+        self.quorum && replica.volumes.iter().any(|v| v.quorum != Some(true))
+    }
+
+    /// Whether this host has `disk none` for at least one volume.
+    pub fn has_diskless_volume(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.disk == NO_DISK)
+    }
+
+    /// Whether this host has `disk none` for every volume.
+    pub(crate) fn has_no_disk_at_all(&self) -> bool {
+        self.volumes.iter().all(|volume| volume.disk == NO_DISK)
+    }
+
+    /// The `after-sb` policies of each connection.
+    pub(super) fn policies(&self) -> impl Iterator<Item = &SplitBrainPolicies> {
+        self.peers.iter().map(|peer| &peer.policies)
+    }
+
+    /// The options of the file for the DRBD 9 connection of this name.
+    pub(crate) fn options_of(&self, connection: &str) -> Option<&Options> {
+        let peer = self
+            .peers
+            .iter()
+            .find(|peer| peer.has_connection && peer.name.as_deref() == Some(connection))?;
+        Some(peer.options.as_ref().unwrap_or(&self.options))
+    }
+
+    /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. The name of the connection
+    /// is replaced by that of its host, because drbdadm crashes on a name that is not a host's
+    /// (`ctx_by_name` in its source).
+    pub(crate) fn resource_and_host_operand(&self, connection: &str) -> String {
+        let mut peers = self.peers.iter();
+        let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));
+        let host = peer.and_then(|peer| peer.hosts.first());
+        format!(
+            "{}:{}",
+            self.resource,
+            host.map_or(connection, String::as_str)
+        )
+    }
+
+    /// The operand of `drbdadm connect` for a peer. On DRBD 9 it has to name the peer: given only
+    /// the resource, the command stops at the first one that is not StandAlone. On DRBD 8, and with
+    /// `floating`, there is no name to give.
+    pub(crate) fn connect_operand(&self, peer: &Peer) -> String {
+        if peer.is_named() && !self.is_floating() {
+            self.resource_and_host_operand(&peer.name)
+        } else {
+            self.resource.to_string()
+        }
+    }
+
+    /// The peers of the file that the kernel does not show. Peers are paired by name. One that has
+    /// no name in the file (`floating`) or in the kernel (DRBD 8) is paired with any that is left.
+    pub(crate) fn peers_missing_in_kernel(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
+        let mut unpaired_in_kernel: Vec<&Peer> = replica.peers.iter().collect();
+        let mut unpaired_in_file = Vec::new();
+        for configured in &self.peers {
+            let has_same_name = |shown: &&Peer| configured.name.as_ref() == Some(&shown.name);
+            if let Some(index) = unpaired_in_kernel.iter().position(has_same_name) {
+                unpaired_in_kernel.remove(index);
+            } else {
+                unpaired_in_file.push(configured);
+            }
+        }
+        let mut missing = Vec::new();
+        for configured in unpaired_in_file {
+            let either_is_unnamed = |shown: &&Peer| configured.name.is_none() || !shown.is_named();
+            // Without a name to go by, only a peer that the file connects can be the kernel's.
+            if configured.has_connection
+                && let Some(index) = unpaired_in_kernel.iter().position(either_is_unnamed)
+            {
+                unpaired_in_kernel.remove(index);
+            } else {
+                missing.push(configured);
+            }
+        }
+        missing
+    }
+
+    /// The volumes of the file that the kernel does not show.
+    pub(crate) fn volumes_missing_in_kernel(&self, replica: &Replica) -> Vec<&ConfiguredVolume> {
+        self.volumes
+            .iter()
+            .filter(|c| !replica.volumes.iter().any(|v| v.number == c.number))
+            .collect()
+    }
+
+    /// Describes what the kernel lacks of the resource in drbd.conf, with the fix if there is one.
+    /// Only the first of these is reported: a line of DRBD's output that was not understood,
+    /// missing peers, missing volumes.
+    pub fn describe_missing_in_kernel(
+        &self,
+        replica: &Replica,
+    ) -> Option<(Message, Option<Advice>)> {
+        let name = &replica.resource;
+        if let Some(line) = &replica.unrecognized_line {
+            let what = msg!("DRBD {} reports something unknown: {}", name, line);
+            return Some((what, None));
+        }
+        let adjust = || {
+            let fix = Advice::Fix(format!("drbdadm adjust {name}"));
+            Some(connect::guard_adjust_advice(fix, Some(self), Some(replica)))
+        };
+        let (unknown_to_kernel, without_connection): (Vec<_>, Vec<_>) = self
+            .peers_missing_in_kernel(replica)
+            .into_iter()
+            .partition(|peer| peer.has_connection);
+        let names_of =
+            |peers: Vec<&ConfiguredPeer>| join(peers.iter().map(|p| p.display_name()), ", ");
+        let volumes = self.volumes_missing_in_kernel(replica);
+        if !unknown_to_kernel.is_empty() {
+            let what = msg!(
+                "DRBD {} does not know {} yet",
+                name,
+                names_of(unknown_to_kernel)
+            );
+            Some((what, adjust()))
+        } else if !without_connection.is_empty() {
+            let peers = names_of(without_connection);
+            let what = msg!("drbd.conf does not connect {} to {}", name, peers);
+            Some((what, None))
+        } else if !volumes.is_empty() {
+            let numbers = join(volumes.iter().map(|v| v.number), ", ");
+            let what = msg!("DRBD {} has no volume {} yet", name, numbers);
+            Some((what, adjust()))
+        } else {
+            None
+        }
+    }
+
+    /// The devices, for a command: `/dev/drbd0 /dev/drbd1`.
+    pub fn devices(&self) -> String {
+        join(self.volumes.iter().map(|v| &v.device), " ")
+    }
+}
+
+/// A resource of drbd.conf that cannot be used for a domU.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnusableResource {
+    pub resource: String,
+    /// `/dev/drbd50`, and its other names.
+    pub devices: Vec<String>,
+    pub why: String,
+}
+
+impl fmt::Display for UnusableResource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the DRBD resource {} cannot be used: {}",
+            self.resource, self.why
+        )
+    }
+}
+
+/// Another host of a resource, as drbd.conf defines it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfiguredPeer {
+    /// The name of the connection in drbdadm; `None`: the file names no hosts (`floating`).
+    pub name: Option<String>,
+    /// The hosts of its section (`on alpha beta`), each by its `uname -n`. Empty if the file names
+    /// none.
+    #[serde(default)]
+    pub hosts: Vec<String>,
+    /// The file connects it with this host. With DRBD 9, two hosts can have the same resource and
+    /// no connection to each other.
+    #[serde(rename = "connected")]
+    pub has_connection: bool,
+    /// The options of the connection to it, if they are not [`ResourceConfig::options`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub options: Option<Options>,
+    /// The protocol of the connection to it, if that is not `C`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<Protocol>,
+    /// The connection has no `verify-alg`, so no online verify can run. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_verify_alg: bool,
+    /// The peer has `disk none` for every volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub diskless: bool,
+    /// The `after-sb` policies of the connection to it.
+    #[serde(default, skip_serializing_if = "SplitBrainPolicies::is_default")]
+    pub policies: SplitBrainPolicies,
+}
+
+impl ConfiguredPeer {
+    /// Whether the peer's section is neither `floating` nor for several hosts.
+    pub(crate) fn is_one_host(&self) -> bool {
+        self.hosts.len() == 1
+    }
+
+    /// Whether `peer` is the kernel's connection to this host of the file. On DRBD 8 it always is,
+    /// because there is only one.
+    pub fn matches_kernel_peer(&self, peer: &Peer) -> bool {
+        !peer.is_named() || self.name.as_ref() == Some(&peer.name)
+    }
+
+    /// The peer's name in messages.
+    pub fn display_name(&self) -> &str {
+        self.name.as_deref().unwrap_or("another host")
+    }
+}
+
+/// DRBD 9: the lower disk of a volume that has none on purpose.
+pub(crate) const NO_DISK: &str = "none";
+
+/// A volume as drbd.conf defines it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfiguredVolume {
+    pub number: u32,
+    pub minor: u32,
+    /// `/dev/drbd1`, or a name chosen in the file.
+    pub device: String,
+    /// The lower disk, or [`NO_DISK`].
+    pub disk: String,
+    /// The file has no `volume` section, so this is the implicit volume 0. Then
+    /// `/dev/drbd/by-res/RESOURCE` is a link to the device, and not a directory of volumes.
+    pub implicit: bool,
+}

@@ -1,0 +1,68 @@
+//! Ends the declaration that a host is dead, if it has responded while the fleet was asked.
+
+use crate::core::dead_host::DeadHost;
+use crate::core::fleet::{Fleet, NoAnswerKind};
+use crate::core::names::HostName;
+use crate::host::peers::signs_of_life;
+use crate::host::store::dead_hosts;
+use crate::system::System;
+use std::mem;
+
+/// Ends the declarations of all hosts that have responded, on this host and on each that has
+/// answered. The inventories in `fleet` were taken before, so they are corrected too.
+pub(super) fn end_for_responding_hosts(system: &dyn System, fleet: &mut Fleet) {
+    end_here(system, fleet);
+    end_on_peers(system, fleet);
+}
+
+fn end_here(system: &dyn System, fleet: &mut Fleet) {
+    // The file has all declarations. The inventory leaves out those that have lapsed.
+    for DeadHost { host, .. } in dead_hosts::read(system) {
+        if has_responded(fleet, &host) {
+            signs_of_life::record(system, &host, "it responds");
+        }
+    }
+    let mut still_dead = fleet.here.dead_hosts.clone();
+    still_dead.retain(|dead| !has_responded(fleet, &dead.host));
+    fleet.here.dead_hosts = still_dead;
+}
+
+/// Sends a peer one request for each of its declarations that has to end. If the request fails,
+/// the declaration stays on the peer, and so also in its inventory.
+fn end_on_peers(system: &dyn System, fleet: &mut Fleet) {
+    let alive = wrongly_declared_by_peers(fleet);
+    let us = &fleet.here.host;
+    for other in &mut fleet.others {
+        let Ok(there) = &mut other.answer else {
+            continue;
+        };
+        for dead in mem::take(&mut there.dead_hosts) {
+            let is_ended = alive.contains(&dead.host)
+                && signs_of_life::report_to_peer(system, us, &other.host, &dead.host);
+            if !is_ended {
+                there.dead_hosts.push(dead);
+            }
+        }
+    }
+}
+
+/// The hosts that have responded, although a peer counts them as dead.
+fn wrongly_declared_by_peers(fleet: &Fleet) -> Vec<HostName> {
+    let mut alive = Vec::new();
+    for there in fleet.others.iter().flat_map(|other| &other.answer) {
+        for dead in &there.dead_hosts {
+            if has_responded(fleet, &dead.host) {
+                alive.push(dead.host.clone());
+            }
+        }
+    }
+    alive
+}
+
+/// Whether anything has come back from the host, to this one or to a witness.
+fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
+    let no_answer = fleet.no_answer(host);
+    fleet.has_answered(host)
+        || no_answer.is_some_and(|no_answer| no_answer.kind == NoAnswerKind::Responded)
+        || fleet.witness_that_reaches(host).is_some()
+}

@@ -1,0 +1,49 @@
+//! The request that is sent to each host of the fleet.
+
+use crate::core::fleet::HostAnswer;
+use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::names::DomuName;
+
+/// What is asked of each host.
+pub(crate) struct FleetRequest {
+    /// One request is sent for each scope, and the answers are merged.
+    pub scopes: Vec<InventoryScope>,
+    pub without_key: WithoutKey,
+    /// The hosts that have already failed to answer this command. They are not waited for again.
+    pub earlier_failures: Vec<HostAnswer>,
+}
+
+/// What happens if this host has no migration key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WithoutKey {
+    /// No host is contacted, and each counts as unanswered.
+    AskNobody,
+    /// Tries to log in all the same: a host that is up refuses the login, and a dead one does not
+    /// respond.
+    ConnectAnyway,
+}
+
+impl FleetRequest {
+    /// The request about these domUs, or about all if there are none.
+    pub(crate) fn about(
+        here: &Inventory,
+        domus: &[DomuName],
+        without_key: WithoutKey,
+    ) -> FleetRequest {
+        // The request names each domU's resources, because a peer without its config would not know
+        // them.
+        let domus = domus.iter().map(|domu| {
+            let resources = here.config(domu).map(|config| config.resources.clone());
+            (domu.clone(), resources.unwrap_or_default())
+        });
+        let scope = InventoryScope {
+            domus: domus.collect(),
+            health: false,
+        };
+        FleetRequest {
+            scopes: vec![scope],
+            without_key,
+            earlier_failures: Vec::new(),
+        }
+    }
+}

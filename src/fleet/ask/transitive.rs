@@ -1,0 +1,186 @@
+//! Sends a request to some hosts, and then to the further hosts that their answers name. A request
+//! that fails becomes a [`NoAnswer`], which tells whether the host may be dead.
+
+use super::{FleetRequest, WithoutKey};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
+use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::names::{HostName, add_host};
+use crate::host::peers::Peers;
+use crate::msg;
+use crate::peer::other_addresses::OtherAddressProbes;
+use crate::peer::ssh::SshFailure;
+use crate::peer::{PeerError, PeerFault, printable};
+use crate::system::System;
+
+/// How many hosts the answers may add to those that are asked first. Without a limit they could
+/// name any number.
+const MAX_FOLLOWED_HOSTS: usize = 100;
+
+/// Asks `hosts`, and then those that `hosts_named_by` finds in each answer, until none is new.
+/// Returns an answer or an error for each host but this one. If a host has no address and its name
+/// is similar to a known one, its error says that the name may be mistyped.
+pub(crate) fn ask_transitively(
+    system: &dyn System,
+    here: &Inventory,
+    mut hosts: Vec<HostName>,
+    request: &FleetRequest,
+    mut hosts_named_by: impl FnMut(&Inventory) -> Vec<HostName>,
+) -> Vec<HostAnswer> {
+    let this_host = &here.host;
+    hosts.retain(|host| !host.same_host(this_host));
+    let mut peers = Peers::new(system, this_host);
+    if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
+        return hosts.iter().map(no_key).collect();
+    }
+    let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
+    let mut answers: Vec<HostAnswer> = Vec::new();
+    // Each host gets exactly one answer, and new hosts are appended. So the hosts beyond
+    // `answers.len()` are yet to be asked.
+    while answers.len() < hosts.len() {
+        let unasked = &hosts[answers.len()..];
+        let new_answers = ask_unless_failed_earlier(system, &mut peers, here, unasked, request);
+        answers.extend(new_answers);
+
+        let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
+        let named_hosts = inventories
+            .iter()
+            .flat_map(|inventory| hosts_named_by(inventory));
+        for host in named_hosts {
+            // A host that was asked by its address is in `hosts` under that, while the others give
+            // its name. Its inventory shows that it is not new.
+            let has_answered = inventories
+                .iter()
+                .any(|inventory| inventory.host.same_host(&host));
+            if !has_answered && !host.same_host(this_host) && hosts.len() < limit {
+                add_host(&mut hosts, &host);
+            }
+        }
+    }
+    mark_mistyped_hosts(here, &mut answers);
+    answers
+}
+
+/// Returns an answer or an error for each of `hosts`. One that has failed earlier in this command
+/// is not asked again, and keeps that error.
+fn ask_unless_failed_earlier(
+    system: &dyn System,
+    peers: &mut Peers,
+    here: &Inventory,
+    hosts: &[HostName],
+    request: &FleetRequest,
+) -> Vec<HostAnswer> {
+    let mut answers = Vec::new();
+    let mut to_ask = Vec::new();
+    for host in hosts {
+        let mut failures = request.earlier_failures.iter();
+        match failures.find(|failure| failure.host.same_host(host)) {
+            Some(failure) => answers.push(failure.clone()),
+            None => to_ask.push(host.clone()),
+        }
+    }
+    answers.extend(ask_together(system, peers, here, &to_ask, &request.scopes));
+    answers
+}
+
+/// Asks these hosts in parallel for their inventories. Returns an answer or an error for each.
+fn ask_together(
+    system: &dyn System,
+    peers: &mut Peers,
+    here: &Inventory,
+    hosts: &[HostName],
+    scopes: &[InventoryScope],
+) -> Vec<HostAnswer> {
+    let probes = probe_other_addresses(system, here, hosts);
+    let inventories = peers.inventories(system, hosts, scopes);
+    let mut answers = Vec::new();
+    for ((host, answer), probes) in inventories.into_iter().zip(probes) {
+        let answer = answer.map_err(|error| with_probe_result(system, no_answer(error), probes));
+        answers.push(HostAnswer { host, answer });
+    }
+    answers
+}
+
+/// Begins to try the addresses that DRBD has for the hosts to which it is not connected. A failover
+/// here could take such a host for dead, although only its address for ssh is silent.
+///
+/// The result has one item for each of `hosts`. For a host that is not tried, the item is empty.
+fn probe_other_addresses<'a>(
+    system: &'a dyn System,
+    here: &Inventory,
+    hosts: &[HostName],
+) -> Vec<OtherAddressProbes<'a>> {
+    let unconnected = here.unconnected_among(hosts);
+    let start = |host| {
+        if unconnected.contains(host) {
+            OtherAddressProbes::start(system, host, &here.drbd_addresses)
+        } else {
+            OtherAddressProbes::default()
+        }
+    };
+    hosts.iter().map(start).collect()
+}
+
+/// Corrects the error of a host that responds at another address. A host counts as silent only if
+/// none of its addresses responds.
+fn with_probe_result(
+    system: &dyn System,
+    no_answer: NoAnswer,
+    probes: OtherAddressProbes<'_>,
+) -> NoAnswer {
+    if no_answer.is_silence()
+        && let Some(address) = probes.responding_address(system)
+    {
+        return NoAnswer {
+            kind: NoAnswerKind::Responded,
+            detail: format!("{}, but it responds at {address}", no_answer.detail),
+            advice: no_answer.advice,
+        };
+    }
+    no_answer
+}
+
+/// The error for a host that was not asked, because this one has no migration key.
+fn no_key(host: &HostName) -> HostAnswer {
+    HostAnswer {
+        host: host.clone(),
+        answer: Err(NoAnswer {
+            kind: NoAnswerKind::NoKey,
+            detail: "no migration key here".to_string(),
+            advice: Some(OwnCommand::Setup(host.as_str()).as_fix()),
+        }),
+    }
+}
+
+/// Converts the error of a request. Its text leaves out the name of the host, which the caller
+/// prints.
+fn no_answer(error: PeerError) -> NoAnswer {
+    if error.is_unknown_request() {
+        return NoAnswer {
+            kind: NoAnswerKind::Responded,
+            detail: printable(&format!(
+                "has an older xen-migrate ({})",
+                error.detail.english()
+            )),
+            advice: Some(Advice::Do(msg!("Install the same version on all hosts."))),
+        };
+    }
+    let kind = match error.fault {
+        PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
+        PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
+        PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
+        // Any other failure, such as a refused login or a lost connection, is no reason to take the
+        // host for dead.
+        _ => NoAnswerKind::Responded,
+    };
+    let text = match error.fault {
+        PeerFault::Unreachable(_) => error.detail.english(),
+        _ => error.reason(),
+    };
+    NoAnswer {
+        kind,
+        detail: printable(&text),
+        advice: error.advice,
+    }
+}

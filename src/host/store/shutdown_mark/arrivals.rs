@@ -1,0 +1,75 @@
+//! Waits at a shutdown for the domUs that are still migrating to this host.
+
+use crate::core::names::{HostName, join};
+use crate::core::status_file::StateEntry;
+use crate::host::context::Context;
+use crate::host::store::domu_lock::{lock_name, receive_lock_name};
+use crate::host::store::status_file;
+use crate::msg;
+use crate::system::{LockHolder, SleepEnd, To};
+use std::time::Duration;
+
+/// How long to wait for incoming migrations without `--deadline`.
+const DEFAULT_ARRIVAL_WAIT: Duration = Duration::from_secs(60);
+
+/// How long the source may take to confirm a migration after the memory has arrived: it runs some
+/// programs and an ssh, perhaps on a busy host.
+const CONFIRMATION_TIME: Duration = Duration::from_secs(45);
+
+/// Waits for the migrations to this host that began before the shutdown mark was set, because these
+/// domUs must then migrate away again. No further ones begin, so this ends soon.
+///
+/// It gives up at `until`, a time of `System::clock`, or when no process has worked on any of the
+/// domUs for [`CONFIRMATION_TIME`].
+pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Option<Duration>) {
+    let system = context.system;
+    let until = until.unwrap_or_else(|| system.clock() + DEFAULT_ARRIVAL_WAIT);
+    // When a process was last seen working on one of the arriving domUs.
+    let mut last_busy = system.clock();
+    let mut has_announced_wait = false;
+    loop {
+        let Ok(status_file) = status_file::read(system, us) else {
+            return;
+        };
+        let entries = status_file
+            .state_entries
+            .iter()
+            .filter(|entry| entry.state.is_incoming());
+        let entries: Vec<&StateEntry> = entries.collect();
+        let now = system.clock();
+        if entries
+            .iter()
+            .any(|entry| lock_holder_and_source(context, entry).is_some())
+        {
+            last_busy = now;
+        }
+        if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || now >= until {
+            return;
+        }
+        if !has_announced_wait {
+            has_announced_wait = true;
+            let names = entries
+                .iter()
+                .map(|entry| format!("{} ({})", entry.domu, entry.host));
+            let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
+            context.console.print_message(To::Err, &text);
+        }
+        if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+            return;
+        }
+    }
+}
+
+/// The process on this host that works on the domU, if there is one. If it receives the domU, the
+/// source of the migration is returned with it.
+pub(crate) fn lock_holder_and_source(
+    context: Context<'_>,
+    entry: &StateEntry,
+) -> Option<(LockHolder, Option<HostName>)> {
+    let system = context.system;
+    if let Some(receiver) = system.lock_holder(&receive_lock_name(&entry.domu)) {
+        return Some((receiver, Some(entry.host.clone())));
+    }
+    let holder = system.lock_holder(&lock_name(&entry.domu))?;
+    Some((holder, None))
+}
