@@ -29,8 +29,8 @@ impl BatchRun<'_> {
         Some(of_service.unwrap_or(deadline::DEFAULT_SERVICE_DEADLINE))
     }
 
-    /// The speeds of earlier migrations. There are none for a cold move, which copies no memory, or
-    /// for `reverse`, where another host sends the memory.
+    /// The speeds to expect, from earlier migrations and `--bwlimit`. There are none for a cold
+    /// move, which copies no memory, or for `reverse`, where another host sends the memory.
     pub(super) fn speeds(&self) -> MigrationSpeeds {
         if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
             return MigrationSpeeds::default();
@@ -56,7 +56,8 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Prints a warning if the planned migrations are expected to last beyond the deadline.
+    /// Prints a warning if the planned migrations are expected to last longer than the whole time
+    /// limit. Unlike the planner, this does not deduct the time that has passed already.
     pub(super) fn warn_of_overrun(&self, plan: &BatchPlan) {
         let Some(deadline) = self.deadline() else {
             return;
@@ -66,7 +67,8 @@ impl BatchRun<'_> {
         };
         let selection = self.request.selection();
         // The advice is to raise the service's limit, so it is left out for a limit that was typed.
-        // The service runs with `--as-service`, and its rehearsal without `--deadline`.
+        // The limit is the service's in two cases: this is the service itself (`--as-service`), or
+        // a rehearsal that had no `--deadline` and so took it from the settings.
         let is_limit_of_service = selection.as_service || selection.deadline.is_none();
         let advice = is_limit_of_service.then(|| overrun.longer_deadline_advice());
         let text = msg!("Warning: {}", overrun.describe());

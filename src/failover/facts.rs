@@ -1,18 +1,97 @@
 //! Gathers the facts for the failover of one domU, from this host and the others, and has
-//! [`crate::core::failover`] decide on them.
+//! [`crate::core::failover`] decide on them. The result is a [`CheckedFailover`].
 
 use super::silence;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::start::{DiskDoubt, StartCause};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
-use crate::start::procedure::StartCheck;
+use crate::host::disk_doubts;
+use crate::host::observe::inspect::HostState;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::{self, StartCheck};
 use crate::system::System;
+
+/// A failover that has passed its checks, with what they have seen.
+pub(super) struct CheckedFailover<'a> {
+    /// What the gate has said, and the state of this host that it has judged.
+    pub gate: StartCheck<'a>,
+    /// The domU on this host, with the disks of the config that will boot.
+    pub snapshot: DomuSnapshot,
+    /// The answers of the other hosts.
+    pub fleet: Fleet,
+    /// What was decided from all that.
+    pub plan: FailoverPlan,
+}
+
+impl CheckedFailover<'_> {
+    /// The config that will boot, with its disks.
+    pub(super) fn planned_start(&self) -> &PlannedStart {
+        self.gate.wanted.planned
+    }
+
+    /// The domU as all hosts have shown it.
+    pub(super) fn domu_in_fleet(&self) -> Domu<'_> {
+        self.fleet.domu(&self.snapshot.domu)
+    }
+
+    /// Whether a resource may be used only because its absent hosts are said to be dead. That is
+    /// not so if DRBD itself shows that no other host uses the disks.
+    pub(super) fn relies_on_dead_hosts(&self) -> bool {
+        !self.plan.forced_resources.is_empty()
+    }
+
+    /// Finds the disks that have old data, by the notes here and on the hosts that have answered.
+    pub(super) fn old_data_doubts(&self, system: &dyn System) -> Vec<DiskDoubt> {
+        let in_fleet = self.domu_in_fleet();
+        let peer_snapshots: Vec<_> = in_fleet
+            .on_other_answering_hosts()
+            .iter()
+            .filter_map(|there| there.snapshot)
+            .collect();
+        let host_state = &self.gate.host_state;
+        disk_doubts::old_data_doubts(system, host_state, self.planned_start(), &peer_snapshots)
+    }
+}
+
+/// Asks the gate and the other hosts whether the domU of `planned` may be failed over to this host.
+/// The caller holds the domU's lock, and has inspected `host_state` under it.
+pub(super) fn check_failover<'a>(
+    context: Context<'_>,
+    host_state: &HostState,
+    planned: &'a PlannedStart,
+    cause: StartCause,
+    args: &FailoverArgs,
+) -> CommandResult<CheckedFailover<'a>> {
+    let system = context.system;
+    let wanted = WantedStart {
+        planned,
+        cause,
+        // `--trust-quorum` is an option of `xen-drbd-auto start` only.
+        trust_quorum: false,
+    };
+    // The gate need not wait for the absent hosts, because `ask_hosts_and_plan` tries them.
+    let inquiry =
+        &mut StartInquiry::new(system, host_state).skipping_absent_hosts(host_state, planned);
+    let boot_state = autostart_files::boot_state(system, context.console);
+    let gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
+    let snapshot = gate.snapshot(system);
+    let (plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, args)?;
+    Ok(CheckedFailover {
+        gate,
+        snapshot,
+        fleet,
+        plan,
+    })
+}
 
 /// The facts for a failover that this host knows without asking another one.
 pub(super) fn local_facts(
@@ -21,8 +100,8 @@ pub(super) fn local_facts(
     args: &FailoverArgs,
 ) -> LocalFacts {
     let disks = check.wanted.own_resources();
-    // A disk is ahead if no absent host can have newer data. That is not used for a start by
-    // Pacemaker, which has its own rules for absent hosts.
+    // A disk that is only Consistent still has the newest data if it is ahead of all absent hosts,
+    // and those are declared dead. Pacemaker has its own rules for absent hosts, and ignores that.
     let mut disks_ahead_of_absent_hosts = Vec::new();
     if !check.wanted.cause.is_for_cluster() {
         for name in &disks {
@@ -39,9 +118,9 @@ pub(super) fn local_facts(
     }
 }
 
-/// Asks every host that this one knows about the domU, and decides on its failover. Returns the
-/// plan, and the answers on which it is based.
-pub(super) fn ask_hosts_and_plan(
+/// Asks the other hosts about the domU, and decides on its failover. Returns the plan, and the
+/// answers on which it is based.
+fn ask_hosts_and_plan(
     context: Context<'_>,
     check: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
@@ -50,8 +129,8 @@ pub(super) fn ask_hosts_and_plan(
     let local = local_facts(context.system, check, args);
     let name = &snapshot.domu;
     let mut fleet = ask_hosts(context, check, snapshot, &local, args)?;
-    // The decision may first ask for witnesses. It is then made again with their answers, and does
-    // not ask twice: a witness that fails to answer has a result too.
+    // The decision may first ask for witnesses, and is then made again with their answers. The loop
+    // ends then, because even a witness that fails to answer counts as asked.
     loop {
         // The other processes of a `failover ALL` must learn if a host that is named as dead has
         // responded, to this host or to a witness. This comes first, because a refusal returns.
@@ -71,8 +150,8 @@ pub(super) fn ask_hosts_and_plan(
     }
 }
 
-/// Gathers what this host shows of the domU, and asks the same of the hosts that are named as dead
-/// and of those that have its resources.
+/// Gathers what this host shows of the domU, and asks the same of its peers. Those that are named
+/// as dead, and those that have the domU's resources, are asked in any case.
 fn ask_hosts(
     context: Context<'_>,
     check: &StartCheck<'_>,

@@ -4,7 +4,7 @@
 //! here. In a `failover ALL` each domU has its own process, and they start in the order of a queue.
 //! Their *silence check* fails if a host that was declared dead has shown a sign of life since.
 
-use super::facts;
+use super::facts::{self, CheckedFailover};
 use super::queue::QueuedStart;
 use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -22,16 +22,9 @@ use crate::host::peers::signs_of_life;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
-use crate::start::procedure::{StartCheck, StartResult, Starter};
+use crate::start::procedure::{StartResult, Starter};
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
-
-/// A failover that has passed all checks, with what they saw of this host.
-pub(super) struct CheckedFailover<'a> {
-    pub check: &'a StartCheck<'a>,
-    pub snapshot: &'a DomuSnapshot,
-    pub plan: &'a FailoverPlan,
-}
 
 /// Starts the domU, unless DRBD has changed since the checks.
 ///
@@ -41,12 +34,12 @@ pub(super) fn start(
     context: Context<'_>,
     session: &Session<'_>,
     args: &FailoverArgs,
-    checked: CheckedFailover<'_>,
+    checked: &CheckedFailover<'_>,
     entry: Option<&StateEntry>,
     mut queued: Option<QueuedStart<'_>>,
 ) -> CommandResult<StartResult> {
     let (system, domu) = (context.system, &session.domu);
-    let (wanted, before, plan) = (checked.check.wanted, checked.snapshot, checked.plan);
+    let (wanted, before, plan) = (checked.gate.wanted, &checked.snapshot, &checked.plan);
     let refused =
         |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &args.dead);
 
@@ -64,8 +57,9 @@ pub(super) fn start(
         queued.silence_check.check_probes(system).map_err(refused)?;
     }
 
-    // Waiting for the silent hosts has taken long, so this host is inspected and checked again.
-    let host_state = checked.check.host_state.to_cache().inspect(system)?;
+    // The checks have waited for hosts that do not answer, and the waits above come on top of that.
+    // So this host is inspected and checked again. DRBD is not taken from the cache.
+    let host_state = checked.gate.host_state.to_cache().inspect(system)?;
     signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     let inquiry = &mut StartInquiry::new(system, &host_state)
         .skipping_absent_hosts(&host_state, wanted.planned);
@@ -91,6 +85,8 @@ pub(super) fn start(
     system.log(&format!("failover {domu}: {}", args.reason));
     unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
+        // The claim may change the options of any own resource. They are all listed first, so that
+        // `recover` restores them if this process dies.
         let state_entry = StateEntry {
             resources_to_restore: local.disks,
             ..entry.clone()
@@ -129,11 +125,13 @@ fn wait_for_possible_reboot(
     here: &DomuSnapshot,
     plan: &FailoverPlan,
 ) -> CommandResult<()> {
-    let mut unforced = here
+    // The resources of dead peers are left out: a dead host reboots no guest.
+    let mut with_live_peers = here
         .replicas
         .iter()
         .filter(|resource| !plan.forced_resources.contains(&resource.replica.resource));
-    let allows_second_primary = unforced.any(|resource| resource.configured.options.two_primaries);
+    let allows_second_primary =
+        with_live_peers.any(|resource| resource.configured.options.two_primaries);
     // On a shared resource only the peer's toolstack can show the guest, and xend does not while it
     // is between the two domains of a reboot.
     let mut shared = here.shared_replicas.iter();

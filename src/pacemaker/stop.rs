@@ -46,6 +46,7 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     for name in resources {
         demote_and_restore_options(system, &name)?;
     }
+    // No migration is under way any more and the domU is not here, so any state entry is removed.
     // The domU is stopped even if the state file cannot be written.
     if let Err(why) = status_file::update(system, |file| file.remove_entry(domu)) {
         system.log(&msg!("{}: {}", domu, why).english());
@@ -58,7 +59,8 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
 /// that survives or a reboot that goes on is a failure.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
-    // xend has no log that announces a restart, so several checks must find no domain.
+    // xend has no log that announces a restart, so several checks must find no domain. With `xl`
+    // the same checks are made, in addition to reading its log.
     let mut checks_left = monitor::REBOOT_CHECKS;
     loop {
         // This is asked before the domains are listed. In that order a restart that ends in between
@@ -67,10 +69,10 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
         let is_late = system.clock() > until;
         if let Some((_, domain)) = domains_of_domu(context, domu)?.first() {
             let toolstack = xen::detect_toolstack(system, context.toolstack).map_err(failed)?;
-            let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
-            // `Ok(Some(_))` means that the domain is still listed. That and an error are ignored
-            // while there is time, because the next pass tries again.
-            if is_late && destroyed.map_err(failed)?.is_some() {
+            let survivor = xen::destroy(system, toolstack, domain.id, &domain.name);
+            // An error, or a domain that survives, is ignored while there is time. The next pass
+            // tries again.
+            if is_late && survivor.map_err(failed)?.is_some() {
                 return Err(failed(domain.describe()));
             }
             checks_left = monitor::REBOOT_CHECKS;
@@ -107,8 +109,8 @@ fn demote_and_restore_options(system: &dyn System, resource: &ResourceName) -> C
     Ok(())
 }
 
-/// Ends the process that holds the lock, and takes the lock. If that process is migrating the domU
-/// away, it resumes the domU here, unless the target has received all of it.
+/// Ends the process that holds the lock, and takes the lock. A migration from here that is ended in
+/// this way leaves the domU running here, unless the target has already received all of it.
 fn end_holder_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockGuard>> {
     let system = context.system;
     let began = system.clock();

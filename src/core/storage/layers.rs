@@ -12,8 +12,11 @@ use crate::core::names::{ResourceName, join, unique};
 /// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 
-/// The uuid of a logical volume is this prefix, 32 letters for its group, and 32 for itself.
+/// The uuid of a logical volume is this prefix, the id of its group, and its own id.
 pub(super) const LVM_UUID_PREFIX: &str = "LVM-";
+
+/// The number of letters in each of those two ids.
+const LVM_ID_LENGTH: usize = 32;
 
 /// How the uuids of LVM, kpartx, LUKS and multipath begin. Any other device could be a cache or a
 /// snapshot that was made with `dmsetup`, or have a key that only this host knows.
@@ -88,14 +91,14 @@ impl Layer {
         if found.resources.is_empty() {
             return None;
         }
-        let allows_only_one_primary = found
+        let has_single_primary_resource = found
             .resources
             .iter()
             .any(|config| !config.options.two_primaries);
         let exclusive = match found.exclusive {
             Some(reason) => Some(reason),
             None if found.is_partly_outside => Some(ExclusiveReason::PartlyOutside),
-            None if allows_only_one_primary => Some(ExclusiveReason::OnePrimary),
+            None if has_single_primary_resource => Some(ExclusiveReason::OnePrimary),
             None => None,
         };
         Some(DiskStack {
@@ -118,7 +121,8 @@ impl Layer {
         volume_of(minor, configured).map(|(config, _)| &config.resource)
     }
 
-    /// The part of DRBD that this layer takes up.
+    /// The part of DRBD that this layer takes up. Its name is built like the identity, except that
+    /// a logical volume is named by its uuid alone.
     pub(crate) fn extent(&self, configured: &[ResourceConfig]) -> DiskExtent {
         if let LayerKind::Drbd { minor } = self.kind
             && let Some((config, number)) = volume_of(minor, configured)
@@ -145,7 +149,9 @@ impl Layer {
 
     /// The uuid of the volume group, if this is a logical volume.
     fn volume_group(&self) -> Option<&str> {
-        self.lvm_uuid()?.strip_prefix(LVM_UUID_PREFIX)?.get(..32)
+        self.lvm_uuid()?
+            .strip_prefix(LVM_UUID_PREFIX)?
+            .get(..LVM_ID_LENGTH)
     }
 
     /// Why only one host at a time can use this layer, if that is so.
@@ -206,8 +212,8 @@ impl<'a> LayerFindings<'a> {
         self.is_partly_outside |= layer.lower.is_empty();
         self.exclusive = self.exclusive.take().or_else(|| layer.exclusive_reason());
         let mut lower = Vec::new();
-        for layer in &layer.lower {
-            lower.push(self.visit(layer, configured));
+        for below in &layer.lower {
+            lower.push(self.visit(below, configured));
         }
         lower.sort_unstable();
         format!("{} on ({})", layer.kind.name(), lower.join(", "))

@@ -14,7 +14,8 @@ use std::time::Duration;
 /// it (`on_poweroff = "preserve"`), or it has lost the `xl` that monitors it.
 const POWERED_OFF_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
+/// What SIGINT or SIGTERM does during the wait for the guest. The guest goes on shutting down in
+/// either case, because the request cannot be taken back.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnSignal {
     /// Stop waiting, and return an error.
@@ -24,7 +25,7 @@ pub(crate) enum OnSignal {
 }
 
 /// Shuts the domU down, and demotes its disks. The caller holds the domU's lock. A guest that does
-/// not shut down is left running.
+/// not shut down is left running. If the domU has no domain here, its disks are left as they are.
 pub(crate) fn shut_down(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -95,6 +96,7 @@ pub(crate) fn shut_down_guest(
         }
         system.sleep_uninterrupted(Duration::from_secs(1));
     }
+    // The snapshot is from before the loop. It also shows a domain that ended without being asked.
     Ok(asked_id.is_some() || !here.domains.is_empty())
 }
 

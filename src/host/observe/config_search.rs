@@ -1,24 +1,22 @@
-//! Finds the config files of domUs on this host.
+//! Finds the config file of a domU on this host.
 //!
 //! A file need not be named after the domU that it defines, so the folders have to be searched.
-//! `find_config` does that for one domU. `all_configs` reads every file once, for commands that
-//! deal with many domUs, and `find_config` then uses its result as a cache.
+//! They are searched in the order of [`FOLDERS`], and the first file that defines a domU counts.
+//! The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds the copies
+//! that peers have sent.
 //!
-//! The folders are searched in the order of [`FOLDERS`], and the first file that defines a domU
-//! counts. The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds
-//! the copies that peers have sent.
+//! A command that deals with many domUs first reads every file once, with `all_configs` of the
+//! submodule. `find_config` then uses that result as a cache.
 
-use crate::core::domu_config::{self, BOOT_FOLDER, DomuConfig};
-use crate::core::inventory::ConfigSummary;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName, unique};
+mod all_domus;
+
+use crate::core::domu_config::{self, BOOT_FOLDER};
+use crate::core::names::DomuName;
 use crate::core::plain_text;
-use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, resources_of};
-use crate::core::storage::shared_resources_of;
+use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot};
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
-use crate::msg;
 use crate::system::System;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -71,35 +69,38 @@ impl HostState {
         (broken, Vec::new())
     }
 
-    /// The files in which to search for a domU's config. If all configs were read and none defines
-    /// the domU, the search is skipped unless a file has the domU's name. Otherwise every table
-    /// entry without a config would open all the files again.
+    /// The files that define the domU, and the unreadable ones that are named after it. Copies
+    /// from peers are left out.
+    pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+        let mut paths = config_paths(system, &[domu]);
+        paths.retain(|path| {
+            let defines = match self.read_as_config_of(system, path, domu) {
+                Ok(found) => found.is_some(),
+                Err(_) => is_named_after(path, domu),
+            };
+            defines && !path.starts_with(domu_config::CONFIG_COPIES_FOLDER)
+        });
+        paths
+    }
+
+    /// The files in which to search for a domU's config.
     fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let configs = self.all_configs.get();
         let may_be_defined =
             configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu));
-        if may_be_defined {
-            return config_paths(system, &[domu]);
-        }
-        let is_missing = |path: &String| {
-            system
-                .read(Path::new(path))
-                .is_err_and(|why| why.kind() == ErrorKind::NotFound)
-        };
-        let has_file_with_its_name = FOLDERS
-            .iter()
-            .flat_map(|folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}")))
-            .any(|path| !is_missing(&path));
-        if has_file_with_its_name {
+        // If all configs were read and none defines the domU, only a file that was left out then
+        // can still be found, such as a faulty one. Without a sign of that the search is skipped,
+        // or every table entry without a config would open all the files again.
+        if may_be_defined || has_file_with_exact_name(system, domu) {
             config_paths(system, &[domu])
         } else {
             Vec::new()
         }
     }
 
-    /// The config file that is named like the domU, if `xl` has yet to parse it. The caller runs
-    /// that in parallel with its other calls. There is nothing to run for `xm`, whose configs this
-    /// program parses itself, or once all configs were read.
+    /// The config file that is named like the domU, if `xl` has yet to parse it. The caller can
+    /// then have `xl` parse it in parallel with its other calls. That is not needed with `xm`,
+    /// whose configs this program parses itself, or once all configs were read.
     pub(super) fn unparsed_config_named_after(
         &self,
         system: &dyn System,
@@ -115,18 +116,17 @@ impl HostState {
     }
 
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking
-    /// at 1,000 domUs would open 1,000 files for each of them.
+    /// at 1,000 domUs would open 1,000 files for each of them. `None`: the caller has to search.
     fn config_from_cache(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
         let configs = self.all_configs.get()?;
         let path = &configs.iter().find(|config| &config.domu == domu)?.path;
-        // `/etc/xen/DOMU` takes precedence over some other files, but `all_configs` reads it only
-        // if the table or the state file has the domU. So if it exists, the caller has to search.
+        // `all_configs` skips `/etc/xen/DOMU` unless the table or the state file has the domU. A
+        // search does read that file, and may come to it before the one in the cache.
         let without_ending = format!("/etc/xen/{domu}");
         if *path != without_ending && system.read(Path::new(&without_ending)).is_ok() {
             return None;
         }
-        // The same goes for another file for the boot, which `all_configs` leaves out if it has an
-        // error.
+        // `all_configs` also leaves out a faulty file in the boot folder, which would end a search.
         if self.has_other_file_for_boot(system, domu, path) {
             return None;
         }
@@ -158,6 +158,7 @@ impl HostState {
             return Ok(None);
         }
         let mut read = self.config_reader.read(system, self.toolstack, vec![file]);
+        // There is one result for each file.
         let Some((file, config)) = read.pop() else {
             return Ok(None);
         };
@@ -177,161 +178,20 @@ impl HostState {
             self.disks_of_config(system, &config.disks),
         )))
     }
+}
 
-    /// Every domU that a config file defines, without the files that the toolstack does not accept.
-    /// The files are read once.
-    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
-        self.all_configs.get_or_init(|| self.read_configs(system))
-    }
-
-    /// The files that the toolstack accepts, in the order in which they count.
-    pub(super) fn parsed_configs(&self, system: &dyn System) -> Vec<(ConfigText, DomuConfig)> {
-        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
-        let in_state_file = self
-            .status_file
-            .state_entries
-            .iter()
-            .map(|state_entry| &state_entry.domu);
-        let known: Vec<&DomuName> = in_table.chain(in_state_file).collect();
-        let files = config_paths(system, &known)
-            .iter()
-            .filter_map(|path| ConfigText::open(system, path).ok())
-            .collect();
-        let read = self
-            .config_reader
-            .read(system, self.toolstack, files)
-            .into_iter();
-        read.filter_map(|(file, config)| Some((file, config.ok()?)))
-            .collect()
-    }
-
-    /// Reads all configs, and returns one for each domU.
-    fn read_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
-        let mut found: Vec<ConfigSummary> = Vec::new();
-        // The *absent* disks, whose paths do not exist here, each with the index of its config.
-        let mut absent_disks = Vec::new();
-        for (file, config) in self.parsed_configs(system) {
-            let Ok(domu) = config.name.parse() else {
-                continue;
-            };
-            if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
-                // A copy from a peer is not one of the operator's files, so it is no duplicate.
-                let is_copy = file.path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
-                if !is_copy {
-                    first.other_paths.push(file.path);
-                }
-                continue;
-            }
-            let config_index = found.len();
-            let disks = self.disks_without_guesses(system, &config.disks);
-            for disk in disks
-                .iter()
-                .filter(|disk| self.is_absent_disk(system, disk))
-            {
-                absent_disks.push((config_index, disk.clone()));
-            }
-            found.push(self.summarize_config(domu, file.path, &disks));
-        }
-        // On which shared resources an absent disk may appear depends on all configs, so that is
-        // filled in last.
-        for (config_index, mut disk) in absent_disks {
-            disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
-            let config = &mut found[config_index];
-            config.shared_resources = unique(
-                config
-                    .shared_resources
-                    .iter()
-                    .chain(&disk.may_be_on)
-                    .cloned(),
-            );
-            // An absent disk is *missing* only if it may appear once a shared resource is ready.
-            if disk.is_missing() {
-                config.missing_disk.get_or_insert(disk);
-            }
-        }
-        found
-    }
-
-    /// What one config shows by itself. `read_configs` adds what depends on the other files:
-    /// `other_paths`, `missing_disk`, and the shared resources of absent disks.
-    fn summarize_config(
-        &self,
-        domu: DomuName,
-        path: String,
-        disks: &[DiskSnapshot],
-    ) -> ConfigSummary {
-        let resources: Vec<_> = resources_of(disks).into_iter().cloned().collect();
-        let written = resources_of(disks.iter().filter(|disk| disk.writable));
-        let mut read_only = resources.clone();
-        read_only.retain(|name| !written.contains(&name));
-        ConfigSummary {
-            domu,
-            path,
-            resources,
-            read_only,
-            shared_resources: shared_resources_of(disks).into_iter().cloned().collect(),
-            missing_disk: None,
-            one_host_disk: disks
-                .iter()
-                .find(|disk| self.is_tied_to_one_primary(disk))
-                .cloned(),
-            other_paths: Vec::new(),
-        }
-    }
-
-    /// The files that define the domU, and the unreadable ones that are named after it. Copies
-    /// from peers are left out.
-    pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
-        let mut paths = config_paths(system, &[domu]);
-        paths.retain(|path| {
-            let defines = match self.read_as_config_of(system, path, domu) {
-                Ok(found) => found.is_some(),
-                Err(_) => is_named_after(path, domu),
-            };
-            defines && !path.starts_with(domu_config::CONFIG_COPIES_FOLDER)
-        });
-        paths
-    }
-
-    /// The domUs that do not run here, each with what keeps it from using a shared resource.
-    pub(crate) fn domus_with_unusable_disk(
-        &self,
-        system: &dyn System,
-    ) -> Vec<(&DomuName, Message)> {
-        let mut found = Vec::new();
-        for config in self.all_configs(system) {
-            if self.has_domain(&config.domu) {
-                continue;
-            }
-            let why = match (&config.missing_disk, &config.one_host_disk) {
-                (Some(disk), _) => msg!("disk {} ({}) is not there", disk.vdev, disk.target),
-                (None, Some(disk)) => disk.why_local(),
-                (None, None) => continue,
-            };
-            found.push((&config.domu, why));
-        }
-        found
-    }
-
-    /// The domUs whose configs have a disk on a shared resource.
-    pub(crate) fn domus_on_shared_resources(
-        &self,
-        system: &dyn System,
-    ) -> impl Iterator<Item = &DomuName> {
-        let configs = self.all_configs(system).iter();
-        let configs = configs.filter(|config| !config.shared_resources.is_empty());
-        configs.map(|config| &config.domu)
-    }
-
-    /// Each DRBD resource that a config uses, with its domU.
-    pub(crate) fn resource_owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
-        let owned = |config: &ConfigSummary| {
-            let names = config.resources.clone().into_iter();
-            let domu = config.domu.clone();
-            names.map(move |name| (name, domu.clone()))
-        };
-        self.all_configs(system).iter().flat_map(owned).collect()
-    }
+/// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.
+/// Unlike [`is_named_after`], this does not find a name with a number in front.
+fn has_file_with_exact_name(system: &dyn System, domu: &DomuName) -> bool {
+    let is_missing = |path: &String| {
+        system
+            .read(Path::new(path))
+            .is_err_and(|why| why.kind() == ErrorKind::NotFound)
+    };
+    FOLDERS
+        .iter()
+        .flat_map(|folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}")))
+        .any(|path| !is_missing(&path))
 }
 
 /// The file name without its extension: `web` for `/etc/xen/web.cfg`.

@@ -27,9 +27,9 @@ pub(super) struct Xendomains {
     /// The paths of the memory images that it restores.
     pub images: Vec<String>,
     /// The setting that names the folder of the memory images.
-    save: Option<Setting>,
+    save_setting: Option<Setting>,
     /// The setting that names the auto folder.
-    auto: Option<Setting>,
+    auto_setting: Option<Setting>,
 }
 
 /// A value, and the file that sets it.
@@ -41,20 +41,22 @@ struct Setting {
 
 impl Xendomains {
     pub(super) fn inspect(system: &dyn System) -> Xendomains {
-        let (save, auto) = (setting(system, SAVE_SETTING), setting(system, AUTO_SETTING));
-        // Debian's script restores with any value that is not empty, even with `false`.
+        let save_setting = setting(system, SAVE_SETTING);
+        let auto_setting = setting(system, AUTO_SETTING);
+        // Debian's script restores with any value that is not empty, even with `false`. So only an
+        // empty value is taken to switch that off.
         let restores =
             setting(system, "XENDOMAINS_RESTORE").is_none_or(|setting| !setting.value.is_empty());
         let images = if restores {
-            files_in(system, save.as_ref(), "/var/lib/xen/save")
+            files_in(system, save_setting.as_ref(), "/var/lib/xen/save")
         } else {
             Vec::new()
         };
         Xendomains {
-            configs: files_in(system, auto.as_ref(), USUAL_AUTO_FOLDER),
+            configs: files_in(system, auto_setting.as_ref(), USUAL_AUTO_FOLDER),
             images,
-            save,
-            auto,
+            save_setting,
+            auto_setting,
         }
     }
 
@@ -65,7 +67,7 @@ impl Xendomains {
         configs: &[ConfigSummary],
     ) -> XendomainsSnapshot {
         let save = self
-            .save
+            .save_setting
             .as_ref()
             .filter(|setting| !setting.value.is_empty());
         let mut observed = XendomainsSnapshot {
@@ -97,7 +99,7 @@ impl Xendomains {
         // the setting has to be cleared instead.
         if is_auto_folder(BOOT_FOLDER) || is_auto_folder("/etc/xen") {
             let file = self
-                .auto
+                .auto_setting
                 .as_ref()
                 .map_or(SETTINGS_FILES[0], |setting| setting.file);
             return AutoFolderFix::ClearSetting(file.to_string());
@@ -165,6 +167,7 @@ fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> 
         };
     }
     match boot {
+        // drbd-auto has a config already. A link can go, and a real file is moved out of the way.
         Some(_) if auto.is_link() => format!("rm {path}"),
         Some(_) => format!("mv -i {path} /root/"),
         // A relative link would not survive a move, so a new one is made. It keeps the name, which

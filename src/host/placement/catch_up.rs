@@ -11,12 +11,13 @@ use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_notes;
 
-/// Looks for the domUs that this host has taken over but has no domain of, and saves where they
-/// run, here and on the other hosts. They may have been started elsewhere by hand, or while this
-/// host was down.
+/// Passes each takeover to the host that runs its domU now, or ends it if that host is the home.
+/// This writes on the other hosts too. There are two cases:
 ///
-/// `started` adds the domUs that have just been started here, although another host had their
-/// takeover. `before` is this host as it was before those starts.
+/// * This host has the takeover, but no domain of the domU. The domU may have been started
+///   elsewhere by hand, or while this host was down.
+/// * Another host has the takeover, and this one has just started the domU. The caller names those
+///   domUs in `started`. `before` is this host as it was before it started them.
 ///
 /// If a domU or this host cannot be inspected, the takeovers concerned stay as they are.
 pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, started: &[DomuName]) {
@@ -56,38 +57,50 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
                 .iter()
                 .filter(|snapshot| snapshot.domu == here.domu),
         );
-        if domu.is_busy() || domu.is_in_migration() {
-            continue;
-        }
-        let running_on = domu
-            .current_host()
-            .filter(|on_host| on_host.running_domain().is_some());
-        if let Some(on_host) = running_on {
-            let event = PlacementEvent::RunsOn {
-                host: on_host.host,
-                // Lost hosts matter only for beginning a takeover, and this one exists already.
-                lost_hosts: &[],
-            };
-            record(context, &domu, event);
-        } else if !peers.has_key() && host_state.has_moved_elsewhere(system, &here.domu) {
-            record_where_primary(context, &domu);
+        if !domu.is_busy() && !domu.is_in_migration() {
+            record_where_it_runs(context, &host_state, &peers, &domu);
         }
     }
 }
 
-/// Saves that the domU runs where DRBD shows its disks as Primary. That is all there is to go by
-/// without a migration key, because then no host can be asked.
+/// Saves where the domU runs. If that is not known, its takeover stays as it is.
+fn record_where_it_runs(
+    context: Context<'_>,
+    host_state: &HostState,
+    peers: &Peers,
+    domu: &Domu<'_>,
+) {
+    let running_on = domu
+        .current_host()
+        .filter(|on_host| on_host.running_domain().is_some());
+    if let Some(on_host) = running_on {
+        let event = PlacementEvent::RunsOn {
+            host: on_host.host,
+            // Lost hosts matter only for beginning a takeover, and this one exists already.
+            lost_hosts: &[],
+        };
+        record(context, domu, event);
+        return;
+    }
+    // Without a migration key no host could be asked, so there is only DRBD to go by. The domU has
+    // moved if it is not here, is not being migrated, and a peer is Primary in its place.
+    if !peers.has_key() && host_state.has_moved_elsewhere(context.system, &domu.name) {
+        record_where_primary(context, domu);
+    }
+}
+
+/// Saves that the domU runs where DRBD shows its disks as Primary. A takeover cannot pass to that
+/// host, which was not asked. But it ends if that host is the domU's home.
 fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
     let primaries = domu
         .here()
         .exclusive_disk_links()
         .filter(|link| link.is_primary());
     for host in primaries.filter_map(DrbdLink::host) {
-        // A takeover cannot pass to a host that was not asked, but it ends if that is the home.
-        // `has_entry` would say that the host's list shows it to be the home. That list is not read
-        // here, so only the home that the takeover itself names counts.
         let event = PlacementEvent::RunsOnUnasked {
             host,
+            // The lists of domUs are not read here. So the host counts as the home only if the
+            // takeover itself names it.
             has_entry: false,
         };
         record(context, domu, event);

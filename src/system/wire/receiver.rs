@@ -17,12 +17,12 @@ use std::os::fd::OwnedFd;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-/// The size of the read buffer. Only headers go through the buffer. A payload is read straight to
-/// its place.
+/// The size of the read buffer. It is tiny, so that it only serves the headers: `BufReader`
+/// bypasses its buffer for a larger read, so a payload is read straight to its place.
 const READ_BUFFER_BYTES: usize = 64;
 
-/// How many unpacked bytes may wait in the queue. Together with the 1 MiB in the relay's pipe to
-/// xl, a whole batch is ready when xl reads again.
+/// How many unpacked bytes may wait in the queue. A whole batch, which is [`MAX_QUEUED_BYTES`],
+/// should be ready when xl reads again. 1 MiB of it waits in the relay's pipe to xl.
 const UNPACKED_AHEAD: usize = MAX_QUEUED_BYTES - 1024 * 1024;
 
 /// Starts both threads. Returns the plain stream, which ends before the first bad frame, and the
@@ -50,7 +50,8 @@ pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
 fn unpack(frames: File, queue: &mut QueueInlet<()>) -> Result<(), BadFrame> {
     let mut decoder = FrameDecoder::new(BufReader::with_capacity(READ_BUFFER_BYTES, frames));
     while let Some(piece) = decoder.decode(queue.spare_piece())? {
-        if queue.push(piece, (), UNPACKED_AHEAD).is_none() {
+        let has_writer_ended = queue.push(piece, (), UNPACKED_AHEAD).is_none();
+        if has_writer_ended {
             break;
         }
     }

@@ -1,0 +1,111 @@
+//! What the failover of one domU asks and tells the operator.
+
+use crate::core::command::OwnCommand;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::{DiskDoubt, local_disks};
+use crate::core::status_file::{MigrationState, StateEntry};
+use crate::failover::by_lists;
+use crate::failover::facts::CheckedFailover;
+use crate::host::context::Context;
+use crate::host::store::config_copies;
+use crate::msg;
+use crate::system::To;
+
+/// The question whether the `dead` hosts are off. If there is none to name, it speaks of the domU's
+/// host.
+pub(super) fn question_whether_off(dead: &[HostName]) -> Message {
+    match dead {
+        [] => msg!("Is its host switched off? [y/N]"),
+        [host] => msg!("Is {} switched off? [y/N]", host),
+        hosts => msg!(
+            "Are all of these switched off: {}? [y/N]",
+            join(hosts, ", ")
+        ),
+    }
+}
+
+/// Prints what the operator should know before the domU is started.
+pub(super) fn print_warnings(
+    context: Context<'_>,
+    us: &HostName,
+    checked: &CheckedFailover<'_>,
+    old_data: &[DiskDoubt],
+) {
+    let (plan, planned) = (&checked.plan, checked.planned_start());
+    let in_fleet = &checked.domu_in_fleet();
+    let (console, domu) = (context.console, &in_fleet.name);
+    for warning in &plan.warnings {
+        console.print_message(To::Warning, warning);
+    }
+    for warning in local_disks::warnings(&planned.disks) {
+        console.print_message(To::Warning, &warning);
+    }
+    // The next warnings are printed as errors, so that they get past the `--quiet` with which
+    // `failover ALL` runs this.
+    for doubt in unique(plan.permit.doubts().iter().chain(old_data)) {
+        console.print_message(To::Err, &doubt.warning());
+    }
+    for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
+        let text = msg!("Warning: {}: {}", domu, lost.describe(us));
+        console.print_with_advice(To::Err, &text, &[lost.advice()], 2);
+    }
+    if let Some(text) = by_lists::other_disks_warning(in_fleet) {
+        console.print_message(To::Err, &text);
+    }
+    if let Some(origin) = config_copies::notice_about_origin(context, domu, &planned.path) {
+        console.print_message(To::Err, &origin);
+    }
+    if let Some(mark) = in_fleet.stop_mark().filter(|mark| mark.off) {
+        console.print_message(
+            To::Warning,
+            &msg!("Warning: {} was {}", domu, mark.describe()),
+        );
+    }
+}
+
+pub(super) fn print_dry_run(context: Context<'_>, domu: &DomuName) {
+    let text = msg!("Dry run: no changes made. {} could be started here.", domu);
+    context.console.print_message(To::Out, &text);
+}
+
+/// Says that the domU runs, with the `warning` of its start, which may be empty.
+pub(super) fn print_success(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    warning: &Message,
+    reminder: Option<Message>,
+) {
+    let console = context.console;
+    if !warning.is_empty() {
+        console.print_message(To::Err, &msg!("{}: {}", domu, warning));
+    }
+    console.print_message(To::Out, &msg!("{} is now running on {}.", domu, us));
+    if let Some(reminder) = reminder {
+        console.print_message(To::Warning, &reminder);
+    }
+}
+
+/// Says that the domU runs here already. Any state entry but that of a visitor is left to
+/// `recover`, so the operator is reminded of that.
+pub(super) fn print_already_running(context: Context<'_>, here: &DomuSnapshot) {
+    let text = msg!("{} is already running on {}.", here.domu, here.host);
+    context.console.print_message(To::Out, &text);
+    if let Some(entry) = &here.state_entry
+        && entry.state != MigrationState::Visiting
+    {
+        context
+            .console
+            .print_message(To::Err, &recover_reminder(entry));
+    }
+}
+
+pub(super) fn recover_reminder(entry: &StateEntry) -> Message {
+    msg!(
+        "When {} is back: {}",
+        entry.host,
+        OwnCommand::Recover(&entry.domu)
+    )
+}

@@ -1,0 +1,84 @@
+//! Saves what later commands must know of a failover that has started its domU: which data counts,
+//! that the domU belongs on this host now, and which hosts are dead.
+
+use crate::core::failover::{Declaration, FailoverPlan};
+use crate::core::fleet::Domu;
+use crate::core::names::{DomuName, HostName};
+use crate::core::placement::events::PlacementEvent;
+use crate::core::snapshot::DiskSnapshot;
+use crate::core::start::DiskDoubt;
+use crate::failover::abandoned;
+use crate::failover::declare::save_declaration;
+use crate::failover::facts::CheckedFailover;
+use crate::host::context::Context;
+use crate::host::placement;
+use crate::system::To;
+use crate::system::console::RedirectedConsole;
+
+/// Saves the records of a successful start. `old_data` is what
+/// [`CheckedFailover::old_data_doubts`] has found before it.
+pub(super) fn record_start(
+    context: Context<'_>,
+    us: &HostName,
+    checked: &CheckedFailover<'_>,
+    old_data: &[DiskDoubt],
+) {
+    let domu = checked.domu_in_fleet();
+    // The domU goes on from the old data, so the notes that call it old no longer hold.
+    if old_data.iter().any(DiskDoubt::is_old_data) {
+        abandoned::accept_old_data_on_all_hosts(context, &domu);
+    }
+    // The stop mark comes before the takeover, which is kept in the same file. If that file is
+    // damaged, only writing a mark replaces it.
+    let command = placement::stop_or_start_order(context, domu.here().host);
+    placement::record(context, &domu, PlacementEvent::Started(&command));
+    // Pacemaker decides itself where a domU belongs, and has its own rules for absent hosts.
+    if checked.plan.permit.cause().is_for_cluster() {
+        return;
+    }
+    record_that_it_runs_here(context, &domu, checked);
+    // With the declaration, later starts need not wait for the dead hosts.
+    if checked.relies_on_dead_hosts() {
+        save_declaration(context, us, &declaration_for(&domu.name, &checked.plan));
+    }
+}
+
+/// Records that the domU runs on this host. If its home is *lost*, which means that it cannot run
+/// the domU, a takeover begins.
+fn record_that_it_runs_here(context: Context<'_>, domu: &Domu<'_>, checked: &CheckedFailover<'_>) {
+    // The dead hosts are lost. If the start relies on their death, so is the home, even if it
+    // answers: it may have lost its disk.
+    let lost_home = domu.home().filter(|_| checked.relies_on_dead_hosts());
+    let dead_hosts = checked.plan.dead_hosts.iter();
+    let lost: Vec<HostName> = dead_hosts.chain(lost_home).cloned().collect();
+    // A write that fails is only a warning, which must get past the `--quiet` of `failover ALL`.
+    let as_error = |_, line: &str| context.console.say(To::Err, line);
+    let context = Context {
+        console: &RedirectedConsole::new(context.console, &as_error),
+        ..context
+    };
+    let event = PlacementEvent::RunsOn {
+        host: domu.here().host,
+        lost_hosts: &lost,
+    };
+    placement::record(context, domu, event);
+    let disks = &checked.planned_start().disks;
+    if disks.iter().any(DiskSnapshot::is_local) {
+        placement::record(context, domu, PlacementEvent::RunsOnLocalDisks);
+    }
+}
+
+/// The declaration that the plan's hosts are dead, for the resources of this domU that rely on it.
+fn declaration_for(domu: &DomuName, plan: &FailoverPlan) -> Declaration {
+    Declaration {
+        hosts: plan.dead_hosts.clone(),
+        disks: plan.forced_resources.clone(),
+        domus: vec![domu.clone()],
+        disk_owners: plan
+            .forced_resources
+            .iter()
+            .map(|name| (name.clone(), domu.clone()))
+            .collect(),
+        ..Declaration::default()
+    }
+}

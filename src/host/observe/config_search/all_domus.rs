@@ -1,0 +1,166 @@
+//! Reads all config files on this host once, and answers questions about all of its domUs.
+
+use super::config_paths;
+use crate::core::domu_config::{self, DomuConfig};
+use crate::core::inventory::ConfigSummary;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName, unique};
+use crate::core::snapshot::{DiskSnapshot, resources_of};
+use crate::core::storage::shared_resources_of;
+use crate::host::observe::domu_configs::ConfigText;
+use crate::host::observe::inspect::HostState;
+use crate::msg;
+use crate::system::System;
+
+impl HostState {
+    /// Every domU that a config file defines, without the files that the toolstack does not accept.
+    /// The files are read once.
+    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
+        self.all_configs
+            .get_or_init(|| self.summarize_all_configs(system))
+    }
+
+    /// Parses every config file. Returns those that the toolstack accepts, in the order of the
+    /// search, so the first that defines a domU counts.
+    pub(in crate::host::observe) fn parsed_configs(
+        &self,
+        system: &dyn System,
+    ) -> Vec<(ConfigText, DomuConfig)> {
+        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
+        let in_state_file = self
+            .status_file
+            .state_entries
+            .iter()
+            .map(|state_entry| &state_entry.domu);
+        let known: Vec<&DomuName> = in_table.chain(in_state_file).collect();
+        let files = config_paths(system, &known)
+            .iter()
+            .filter_map(|path| ConfigText::open(system, path).ok())
+            .collect();
+        let read = self
+            .config_reader
+            .read(system, self.toolstack, files)
+            .into_iter();
+        read.filter_map(|(file, config)| Some((file, config.ok()?)))
+            .collect()
+    }
+
+    /// Reads all configs, and returns one summary for each domU.
+    fn summarize_all_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
+        let mut found: Vec<ConfigSummary> = Vec::new();
+        // The *absent* disks, whose paths do not exist here, each with the index of its config.
+        let mut absent_disks = Vec::new();
+        for (file, config) in self.parsed_configs(system) {
+            let Ok(domu) = config.name.parse() else {
+                continue;
+            };
+            if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
+                // An earlier file defines this domU, so this one is only noted as a duplicate.
+                // A copy from a peer is not one of the operator's files, so it is no duplicate.
+                let is_copy = file.path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
+                if !is_copy {
+                    first.other_paths.push(file.path);
+                }
+                continue;
+            }
+            let config_index = found.len();
+            // This does not yet guess on which resources an absent disk may appear.
+            let disks = self.disks_without_guesses(system, &config.disks);
+            for disk in disks
+                .iter()
+                .filter(|disk| self.is_absent_disk(system, disk))
+            {
+                absent_disks.push((config_index, disk.clone()));
+            }
+            found.push(self.summarize_config(domu, file.path, &disks));
+        }
+        // On which shared resources an absent disk may appear depends on all configs, so that is
+        // filled in last.
+        for (config_index, mut disk) in absent_disks {
+            disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
+            let config = &mut found[config_index];
+            config.shared_resources = unique(
+                config
+                    .shared_resources
+                    .iter()
+                    .chain(&disk.may_be_on)
+                    .cloned(),
+            );
+            // An absent disk is *missing* only if it may appear once a shared resource is ready.
+            if disk.is_missing() {
+                config.missing_disk.get_or_insert(disk);
+            }
+        }
+        found
+    }
+
+    /// What one config shows by itself. `summarize_all_configs` adds what depends on the other
+    /// files: `other_paths`, `missing_disk`, and the shared resources of absent disks.
+    fn summarize_config(
+        &self,
+        domu: DomuName,
+        path: String,
+        disks: &[DiskSnapshot],
+    ) -> ConfigSummary {
+        let resources: Vec<_> = resources_of(disks).into_iter().cloned().collect();
+        let written = resources_of(disks.iter().filter(|disk| disk.writable));
+        let mut read_only = resources.clone();
+        read_only.retain(|name| !written.contains(&name));
+        ConfigSummary {
+            domu,
+            path,
+            resources,
+            read_only,
+            shared_resources: shared_resources_of(disks).into_iter().cloned().collect(),
+            missing_disk: None,
+            // A disk that only one host at a time can use, although DRBD allows two Primaries below
+            // it, such as a thin volume.
+            one_host_disk: disks
+                .iter()
+                .find(|disk| self.is_tied_to_one_primary(disk))
+                .cloned(),
+            other_paths: Vec::new(),
+        }
+    }
+
+    /// The domUs that do not run here and cannot use their disk on a shared resource, each with the
+    /// reason. Either the disk is not there, or only one host at a time can use it.
+    pub(crate) fn domus_with_unusable_disk(
+        &self,
+        system: &dyn System,
+    ) -> Vec<(&DomuName, Message)> {
+        let mut found = Vec::new();
+        for config in self.all_configs(system) {
+            if self.has_domain(&config.domu) {
+                continue;
+            }
+            let why = match (&config.missing_disk, &config.one_host_disk) {
+                (Some(disk), _) => msg!("disk {} ({}) is not there", disk.vdev, disk.target),
+                (None, Some(disk)) => disk.why_local(),
+                (None, None) => continue,
+            };
+            found.push((&config.domu, why));
+        }
+        found
+    }
+
+    /// The domUs whose configs have a disk on a shared resource.
+    pub(crate) fn domus_on_shared_resources(
+        &self,
+        system: &dyn System,
+    ) -> impl Iterator<Item = &DomuName> {
+        let configs = self.all_configs(system).iter();
+        let configs = configs.filter(|config| !config.shared_resources.is_empty());
+        configs.map(|config| &config.domu)
+    }
+
+    /// Each DRBD resource that a config uses, with its domU.
+    pub(crate) fn resource_owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
+        let owned = |config: &ConfigSummary| {
+            let names = config.resources.clone().into_iter();
+            let domu = config.domu.clone();
+            names.map(move |name| (name, domu.clone()))
+        };
+        self.all_configs(system).iter().flat_map(owned).collect()
+    }
+}
