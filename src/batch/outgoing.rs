@@ -29,71 +29,90 @@ struct LeavingDomu {
     /// The hosts that it may migrate to.
     hosts: Vec<HostName>,
     /// The options of `xl migrate`.
-    options: CheckedOptions,
+    xl_options: CheckedOptions,
 }
 
 impl BatchRun<'_> {
-    /// The objection to a host on which a domU has crashed. No more domUs are sent there. The
-    /// likely cause is a CPU that differs.
-    fn objection_after_crash(&self, host: &HostName) -> Option<Objection> {
-        let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
-        let what = msg!("{} crashed when it arrived on {}", domu, host);
-        let see = Advice::See(format!("{} dmesg", self.here.toolstack)).on(host);
-        Some(Objection::new(Check::Cpu, what, see))
-    }
-
-    /// Inspects these domUs here, and on all hosts that they may migrate to. If DRBD has met a
-    /// host since it was declared dead, that declaration ends on the way.
+    /// Inspects these domUs here, and on all hosts that they may migrate to.
+    ///
+    /// One thing may change on the way: if DRBD has met a host since it was declared dead, that
+    /// declaration ends.
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
         args: &MigrateArgs,
     ) -> Result<Candidates, InspectError> {
-        let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut candidates = Candidates::default();
+        let leaving = self.find_leaving(domus, args, &mut candidates)?;
+        if args.which.is_all() {
+            self.add_domains_that_stay(args, &mut candidates);
+        }
+
+        let peers = self.ask_targets_for_snapshots(&leaving);
+        let still_declared =
+            signs_of_life::end_declarations_by_drbd(self.context.system, &self.here.drbd);
+        let dead = targets::hosts_declared_dead(&peers, &still_declared);
+        let details = self.ask_for_details(&leaving, &peers);
+
+        let mut planner = Planner::new(self.plan_rules());
+        for domu in &leaving {
+            let target_options = self.check_targets_of(domu, &peers, &details, args, &mut planner);
+            // An evacuation retries a migration until its deadline, if the objections may pass. It
+            // does not wait for a dead host.
+            if args.shutdown {
+                let delays = delays(&domu.source, &target_options, &peers, &dead);
+                candidates.delays.extend(delays);
+            }
+            planner.add(&domu.source, target_options);
+        }
+        candidates.planner = planner;
+        Ok(candidates)
+    }
+
+    /// Inspects the domUs on this host, and returns those that are to leave. One that needs no
+    /// migration, or has no host to go to, is added to `candidates` with the reason instead.
+    fn find_leaving(
+        &self,
+        domus: &[DomuName],
+        args: &MigrateArgs,
+        candidates: &mut Candidates,
+    ) -> Result<Vec<LeavingDomu>, InspectError> {
+        let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut leaving: Vec<LeavingDomu> = Vec::new();
+        let known_resources = &[];
         for domu in domus {
-            let source = here.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+            let source = here.snapshot(
+                context.system,
+                domu,
+                known_resources,
+                SnapshotPurpose::General,
+            )?;
             if let Some(why) = nothing_to_do(&source, args.which.is_all()) {
                 candidates.nothing_to_do.push((domu.clone(), why));
                 continue;
             }
             match route::targets_and_options(context, here, domu, args) {
-                Ok((hosts, options)) => leaving.push(LeavingDomu {
+                Ok((hosts, xl_options)) => leaving.push(LeavingDomu {
                     source,
                     hosts,
-                    options,
+                    xl_options,
                 }),
                 Err(objection) => candidates.no_route.push(blocked_by(domu, us, objection)),
             }
         }
-        if args.which.is_all() {
-            candidates.unselected_domains =
-                remaining::unselected_domains(context.system, here, &args.which.except);
-            for domu in &args.which.except {
-                if here.has_domain(domu) {
-                    candidates.notes.push(format!("{domu} stays (--except)."));
-                }
+        Ok(leaving)
+    }
+
+    /// Adds the domains that `ALL` leaves on this host, so that the operator is told of them.
+    fn add_domains_that_stay(&self, args: &MigrateArgs, candidates: &mut Candidates) {
+        let (context, here) = (self.context, &self.here);
+        candidates.unselected_domains =
+            remaining::unselected_domains(context.system, here, &args.which.except);
+        for domu in &args.which.except {
+            if here.has_domain(domu) {
+                candidates.notes.push(format!("{domu} stays (--except)."));
             }
         }
-
-        let peers = self.ask_targets_for_snapshots(&leaving);
-        let declared = signs_of_life::end_declarations_by_drbd(context.system, &here.drbd);
-        let dead = targets::hosts_declared_dead(&peers, &declared);
-        let details = self.ask_for_details(&leaving, &peers);
-
-        let mut planner = Planner::new(self.plan_rules());
-        for domu in &leaving {
-            let choices = self.check_targets_of(domu, &peers, &details, args, &mut planner);
-            // An evacuation retries these migrations until its deadline.
-            if args.shutdown {
-                let delays = delays(&domu.source, &choices, &peers, &dead);
-                candidates.delays.extend(delays);
-            }
-            planner.add(&domu.source, choices);
-        }
-        candidates.planner = planner;
-        Ok(candidates)
     }
 
     /// Asks each host for its snapshots of the domUs that may migrate to it.
@@ -121,7 +140,8 @@ impl BatchRun<'_> {
                 }
             }
         }
-        inquiries.ask(self.context.system, &self.here.host, None)
+        let open_connection = None;
+        inquiries.ask(self.context.system, &self.here.host, open_connection)
     }
 
     /// Checks the migration of a domU to each of its hosts.
@@ -133,7 +153,7 @@ impl BatchRun<'_> {
         args: &MigrateArgs,
         planner: &mut Planner,
     ) -> Vec<TargetOption> {
-        let mut choices = Vec::new();
+        let mut target_options = Vec::new();
         for host in &domu.hosts {
             let answer = if host.same_host(&self.here.host) {
                 Err(precheck::target_is_this_host(host))
@@ -143,45 +163,58 @@ impl BatchRun<'_> {
             let mut there = match answer {
                 Ok(there) => there,
                 Err(why) => {
-                    choices.push(planner.ruled_out_target(&domu.source, host, why));
+                    target_options.push(planner.ruled_out_target(&domu.source, host, why));
                     continue;
                 }
             };
             let mut source = domu.source.clone();
             details.add_to_snapshots(&mut source, &mut there);
+            // Without this snapshot, it counts as a `reverse` only if the target has asked for it.
+            let target_snapshot = None;
             let mut migration =
-                send::planned_migration(self.context, &source, None, host, &args.how)
-                    .with_options(&domu.options);
-            // This rules out a target that has just been emptied itself, and may reboot. At a
-            // shutdown such a target is still better than none.
-            migration.empties_source |= args.which.is_all() && !args.shutdown;
-            let mut choice = planner.check_target(&source, &there, &migration);
-            choice
+                send::planned_migration(self.context, &source, target_snapshot, host, &args.how)
+                    .with_options(&domu.xl_options);
+            // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
+            // itself, and may reboot. At a shutdown such a target is still better than none.
+            if args.which.is_all() && !args.shutdown {
+                migration.empties_source = true;
+            }
+            let mut option = planner.check_target(&source, &there, &migration);
+            option
                 .objections
                 .extend(self.objection_after_crash(&there.host));
-            choices.push(choice);
+            target_options.push(option);
         }
-        choices
+        target_options
+    }
+
+    /// The objection to a host on which a domU has crashed. No more domUs are sent there. The
+    /// likely cause is a CPU that differs.
+    fn objection_after_crash(&self, host: &HostName) -> Option<Objection> {
+        let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
+        let what = msg!("{} crashed when it arrived on {}", domu, host);
+        let see = Advice::See(format!("{} dmesg", self.here.toolstack)).on(host);
+        Some(Objection::new(Check::Cpu, what, see))
     }
 }
 
 /// The migrations of a domU whose objections may all go away by themselves.
 fn delays(
     source: &DomuSnapshot,
-    choices: &[TargetOption],
+    target_options: &[TargetOption],
     peers: &Peers,
     dead: &[HostName],
 ) -> Vec<DelayedMigration> {
     let mut delays = Vec::new();
-    for choice in choices {
-        if let Some(objection) = choice.objections.first()
-            && targets::is_worth_waiting(peers, dead, source, choice)
+    for option in target_options {
+        if let Some(objection) = option.objections.first()
+            && targets::is_worth_waiting(peers, dead, source, option)
         {
             delays.push(DelayedMigration {
                 domu: source.domu.clone(),
-                host: choice.host.clone(),
+                host: option.host.clone(),
                 why: objection.what.clone(),
-                is_too_slow: choice.drawbacks.is_too_slow,
+                is_too_slow: option.drawbacks.is_too_slow,
             });
         }
     }

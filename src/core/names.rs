@@ -3,6 +3,8 @@
 //! `xl migrate` puts the host, and `xl` the domU, into shell commands and file names without quotes
 //! (`xl_migrate.c`, `create_migration_child`), and `ssh` takes a leading `-` for an option. So a
 //! name is checked once, when it is read, and has a type of its own from then on.
+//!
+//! The helpers for lists of names, such as [`join`] and [`unique`], are here too.
 
 use crate::core::message::Message;
 use crate::msg;
@@ -136,6 +138,7 @@ impl HostName {
     }
 }
 
+/// Whether the list has this host, under this name or another ([`HostName::same_host`]).
 pub(crate) fn has_host(hosts: &[HostName], host: &HostName) -> bool {
     hosts.iter().any(|other| other.same_host(host))
 }
@@ -179,48 +182,55 @@ fn check_domu(word: &str) -> Result<(), Message> {
     let is_migration_name = word.ends_with("--incoming")
         || word.ends_with("--migratedaway")
         || word.starts_with("migrating-");
-    Err(match word {
-        "" => msg!("it is empty"),
-        "Domain-0" => msg!("Domain-0 is this host itself"),
-        _ if word.len() > 100 => msg!("it is longer than 100 characters"),
-        _ if word.eq_ignore_ascii_case("all") => msg!("to mean every domU, write ALL"),
-        _ if !has_valid_first_character(word) => msg!("it must begin with a letter, a digit or _"),
-        _ if !is_made_of(word, "_-.:+") => msg!("use letters, digits, _ - . : +"),
-        _ if is_number() => msg!("xl takes a name of digits only for a domain id"),
-        _ if is_migration_name => {
-            msg!("the toolstack gives such a name to the domains of a migration")
+    match word {
+        "" => Err(msg!("it is empty")),
+        "Domain-0" => Err(msg!("Domain-0 is this host itself")),
+        _ if word.len() > 100 => Err(msg!("it is longer than 100 characters")),
+        _ if word.eq_ignore_ascii_case("all") => Err(msg!("to mean every domU, write ALL")),
+        _ if !has_valid_first_character(word) => {
+            Err(msg!("it must begin with a letter, a digit or _"))
         }
-        _ => return Ok(()),
-    })
+        _ if !is_made_of(word, "_-.:+") => Err(msg!("use letters, digits, _ - . : +")),
+        _ if is_number() => Err(msg!("xl takes a name of digits only for a domain id")),
+        _ if is_migration_name => Err(msg!(
+            "the toolstack gives such a name to the domains of a migration"
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn check_host(word: &str) -> Result<(), Message> {
+    // A label is a part between dots. It may also have `_`, which the message does not advertise.
     let is_label = |label: &str| {
         !label.is_empty()
             && !label.starts_with('-')
             && !label.ends_with('-')
             && is_made_of(label, "-_")
     };
-    Err(match word {
-        "" => msg!("it is empty"),
-        _ if word.len() > 253 => msg!("it is longer than 253 characters"),
-        _ if word.parse::<std::net::Ipv6Addr>().is_ok() => return Ok(()),
-        _ if word.eq_ignore_ascii_case("all") => msg!("ALL is a reserved word"),
-        _ if word.split('.').all(is_label) => return Ok(()),
-        _ => msg!("only letters, digits, - and dots between them are allowed, or an address"),
-    })
+    match word {
+        "" => Err(msg!("it is empty")),
+        _ if word.len() > 253 => Err(msg!("it is longer than 253 characters")),
+        _ if word.parse::<std::net::Ipv6Addr>().is_ok() => Ok(()),
+        _ if word.eq_ignore_ascii_case("all") => Err(msg!("ALL is a reserved word")),
+        _ if word.split('.').all(is_label) => Ok(()),
+        _ => Err(msg!(
+            "only letters, digits, - and dots between them are allowed, or an address"
+        )),
+    }
 }
 
 fn check_resource(word: &str) -> Result<(), Message> {
-    Err(match word {
-        "" => msg!("it is empty"),
-        "all" => msg!("drbdadm takes it for every resource"),
-        _ if word.len() > 127 => msg!("it is longer than 127 characters"),
-        _ if !has_valid_first_character(word) => msg!("it must begin with a letter, a digit or _"),
-        _ if !is_made_of(word, "_-.+") => msg!("only letters, digits and _ - . + are allowed"),
-        _ if word.starts_with("minor-") => msg!("drbdadm takes it for a minor number"),
-        _ => return Ok(()),
-    })
+    match word {
+        "" => Err(msg!("it is empty")),
+        "all" => Err(msg!("drbdadm takes it for every resource")),
+        _ if word.len() > 127 => Err(msg!("it is longer than 127 characters")),
+        _ if !has_valid_first_character(word) => {
+            Err(msg!("it must begin with a letter, a digit or _"))
+        }
+        _ if !is_made_of(word, "_-.+") => Err(msg!("only letters, digits and _ - . + are allowed")),
+        _ if word.starts_with("minor-") => Err(msg!("drbdadm takes it for a minor number")),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

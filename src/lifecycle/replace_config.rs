@@ -1,5 +1,5 @@
 //! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the
-//! one that the domU's home has sent. Nothing else ever writes such a file.
+//! one that the domU's home has sent. No other command overwrites a config of the operator.
 //!
 //! A config from a peer is stored apart from one that the operator has written here, and waits
 //! until the operator accepts it with this command. The old files are kept as backups.
@@ -8,12 +8,16 @@ use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
+use crate::core::lifecycle::notes::ReceivedConfig;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::{autostart_files, config_copies};
 use crate::lifecycle::LockedDomu;
 use crate::system::System;
 use crate::{fleet, msg};
@@ -23,6 +27,17 @@ use std::path::Path;
 /// starts every file of its directory.
 const BACKUPS: &str = "/var/lib/xen-migrate/replaced";
 
+/// A config from a peer that waits to replace the operator's.
+struct WaitingConfig<'a> {
+    /// Which peer has sent it, and when.
+    received: &'a ReceivedConfig,
+    /// The file in which it waits.
+    path: String,
+    /// The operator's config that it would replace.
+    own_config: &'a ConfigSnapshot,
+}
+
+/// Replaces the configs of the named domUs, and stops at the first failure.
 pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
     let domus: Result<Vec<DomuName>, _> = names.iter().map(|name| name.parse()).collect();
     let domus = domus.map_err(|_| {
@@ -37,6 +52,7 @@ pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
     Ok(Exit::Done)
 }
 
+/// Checks the config that waits for this domU, and puts it in place of the operator's.
 fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let system = context.system;
     let locked = LockedDomu::lock(context, domu, "check --replace-config")?;
@@ -44,13 +60,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     if !host_state.knows_domu(system, domu) {
         return Err(fleet::domu_not_found(context, host_state, domu));
     }
-    let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
-    let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
-    let own_config = here.config.found().filter(|config| !config.is_copy());
-    let received_path = config_copies::received_path(system, domu);
-    let (Some(received), Some(own_config), Some(received_path)) =
-        (received, own_config, received_path)
-    else {
+    let Some(waiting) = find_waiting_config(system, here, domu) else {
         context.out(msg!(
             "No new config of {} is waiting on {}.",
             domu,
@@ -62,30 +72,82 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         ));
         return Ok(Exit::Done);
     };
-    // Any peer can send a config, so only one from a host with all disks of the domU is accepted.
-    // Which hosts those are is unknown if the config here is faulty, and then the check is skipped.
+    check_sender(here, domu, &waiting)?;
+    let own_paths = host_state.config_files(system, domu);
+    let new = read_new_config(system, host_state, domu, &waiting.path)?;
+
+    let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)
+        .with_source(&waiting.received.from)
+        .with_target(&here.host);
+    print_what_changes(context, here, &waiting, &new);
+    // Once the operator's files have the new text, the peer's config no longer waits.
+    let replaced = replace_all(context, &own_paths, &new.bytes)
+        .and_then(|()| config_copies::remove_all(system, domu));
+    recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
+}
+
+/// `None` if no peer has sent a config, or if the operator has none here that it could replace.
+fn find_waiting_config<'a>(
+    system: &dyn System,
+    here: &'a DomuSnapshot,
+    domu: &DomuName,
+) -> Option<WaitingConfig<'a>> {
+    let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
+    // A copy is not the operator's. It has come from a peer, and is kept up to date without asking.
+    let own_config = here.config.found().filter(|config| !config.is_copy());
+    let path = config_copies::received_path(system, domu);
+    Some(WaitingConfig {
+        received: received?,
+        path: path?,
+        own_config: own_config?,
+    })
+}
+
+/// Any peer can send a config, so only one from a host with all disks of the domU is accepted.
+fn check_sender(
+    here: &DomuSnapshot,
+    domu: &DomuName,
+    waiting: &WaitingConfig<'_>,
+) -> Result<(), Failure> {
+    let received = waiting.received;
     let sender_has_disks = here
         .hosts_with_all_disks()
         .iter()
         .any(|host| host.same_host(&received.from));
-    if !sender_has_disks && own_config.read_error.is_none() {
+    // If the config here is faulty, the domU's disks are unknown, and any sender is accepted.
+    if !sender_has_disks && waiting.own_config.read_error.is_none() {
         return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
     }
-    let paths = host_state.config_files(system, domu);
-    // The new config is checked as for a start, but nothing is started.
-    let new = autostart_files::plan_start(system, host_state, &received_path)
-        .map_err(|why| refused(why.into()))?;
-    if new.domu != *domu {
-        return Err(refused(msg!(
-            "{} is the config of {}",
-            received_path,
-            new.domu
-        )));
-    }
+    Ok(())
+}
 
-    let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)
-        .with_source(&received.from)
-        .with_target(&here.host);
+/// Reads the peer's config, and checks it as for a start of this domU. Nothing is started.
+fn read_new_config(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+    path: &str,
+) -> Result<PlannedStart, Failure> {
+    let new =
+        autostart_files::plan_start(system, host_state, path).map_err(|why| refused(why.into()))?;
+    if new.domu != *domu {
+        return Err(refused(msg!("{} is the config of {}", path, new.domu)));
+    }
+    Ok(new)
+}
+
+fn refused(why: Message) -> Failure {
+    Failure::new(Exit::Refused, msg!("No changes made: {}", why))
+}
+
+/// Says where the new config comes from, and how its settings differ from those of the old one.
+fn print_what_changes(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    waiting: &WaitingConfig<'_>,
+    new: &PlannedStart,
+) {
+    let (received, own_config) = (waiting.received, waiting.own_config);
     let date = context.console.format_time(received.since);
     context.out(msg!(
         "Using the config that {} sent at {}.",
@@ -100,14 +162,13 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         let (theirs, ours) = ((&received.from, &new.config.settings), (&here.host, old));
         context.out(msg!("  {}", describe_differences(theirs, ours)));
     }
-    let replaced = replace_all(context, &paths, &new.bytes)
-        .and_then(|()| config_copies::remove_all(system, domu));
-    recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
 }
 
-/// Replaces each of the domU's config files. Writing fails for one that is a symbolic link, but
-/// it may point to another of these files. So an error counts only if the file does not have the
-/// new text at the end.
+/// Replaces each of the domU's config files.
+///
+/// One of them may be a symbolic link to another, as in `/etc/xen/auto`. A link is never replaced,
+/// so writing it fails. But it shows the new text once its target has been replaced. So an error
+/// counts only if the file does not have the new text at the end.
 fn replace_all(context: Context<'_>, paths: &[String], text: &[u8]) -> Result<(), Message> {
     let system = context.system;
     let mut errors = Vec::new();
@@ -135,8 +196,8 @@ fn replace(system: &dyn System, path: &str, text: &[u8]) -> Result<Option<String
     let backup = format!("{BACKUPS}/{name}.{}", Moment::from(system.now()));
     system.replace(Path::new(&backup), &old)?;
     if let Err(why) = system.replace(Path::new(path), text) {
-        // This error means that the file was not touched, so its backup is not needed. After any
-        // other error the file may have been replaced.
+        // `InvalidInput` is the refusal to replace a symbolic link or a special file. The file was
+        // not touched then, and needs no backup. After any other error it may have been replaced.
         if why.kind() == std::io::ErrorKind::InvalidInput {
             let _ = system.remove(Path::new(&backup));
         }

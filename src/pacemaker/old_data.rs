@@ -100,8 +100,8 @@ pub(super) fn remove_obsolete_notes(system: &dyn System) -> Result<(), Message> 
     })
 }
 
-/// Removes the notes that DRBD contradicts. `inspect` is called after the notes were read, so that
-/// its result is not older than a note.
+/// The work of [`remove_obsolete_notes`], with the reading of DRBD passed in for the tests.
+/// `inspect` is called after the notes were read, so that its result is not older than a note.
 fn remove_disproved(
     system: &dyn System,
     inspect: impl FnOnce() -> Vec<Replica>,
@@ -119,11 +119,12 @@ fn remove_disproved(
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
         let OldDataNote {
             id,
-            author_and_time: by,
+            author_and_time,
             resource,
             host,
         } = note;
-        let pair = format!(r#"<nvpair id="{id}" name="{PREFIX}{resource}" value="{by}"/>"#);
+        let pair =
+            format!(r#"<nvpair id="{id}" name="{PREFIX}{resource}" value="{author_and_time}"/>"#);
         let words = ["--delete", "--scope", "nodes", "--xml-text", &pair];
         run(system, "cibadmin", &words)?;
         system.log(&format!(
@@ -135,11 +136,9 @@ fn remove_disproved(
 
 /// Whether all disks of the resource are connected and up to date.
 fn has_caught_up(replica: &Replica) -> bool {
-    // A tiebreaker has no data, whether it is connected or not.
+    // A client, such as a tiebreaker, has no disk on purpose. It need not even be connected.
     let mut replica = replica.clone();
-    replica
-        .peers
-        .retain(|peer| peer.volumes.is_empty() || peer.volumes.iter().any(|volume| !volume.client));
+    replica.peers.retain(|peer| !peer.is_client());
     replica.is_connected() && replica.is_up_to_date() && replica.peers_are_up_to_date()
 }
 

@@ -32,6 +32,7 @@ pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
     let (same_family, other_family): (Vec<IpAddr>, Vec<IpAddr>) = sources
         .into_iter()
         .partition(|source| source.is_ipv4() == address.is_ipv4());
+    // With several addresses of that family, it is unknown which one ssh has used.
     if let [only] = same_family[..] {
         facts.source_address = Some(only);
     }
@@ -73,11 +74,13 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
 /// A note that ssh has probably tried the wrong port, if the error and the ssh configs suggest
 /// that.
 pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError) -> Option<Note> {
+    // At a wrong port, the connection is refused or closed (`NoSession`), or gets no reply.
     let PeerFault::Unreachable(failure @ (SshFailure::NoSession | SshFailure::Unreachable)) =
         error.fault
     else {
         return None;
     };
+    // How a plain `ssh` of root would reach the peer. It reads other configs than this program.
     let mut routes_of_root = ROOT_CONFIGS
         .into_iter()
         .filter_map(|config| ssh::route_in(system, config, peer))

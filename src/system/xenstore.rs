@@ -21,7 +21,8 @@ const MAX_PAYLOAD: usize = 4096;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The values of all keys.
+/// The values of these keys, or `None` if any of them cannot be read. The transaction changes
+/// nothing, so it is not committed, and ends with the connection.
 pub(crate) fn read(socket: &Path, keys: &[String]) -> Option<Vec<String>> {
     let mut store = Connection::in_transaction(socket)?;
     let mut values = Vec::new();

@@ -33,10 +33,10 @@ const NON_SECRET_KEYS: [&str; 14] = [
 ];
 
 /// The character in front of a checksum.
-const HIDDEN: char = '#';
+const CHECKSUM_PREFIX: char = '#';
 
-/// How many differences a message lists.
-const MOST_LISTED: usize = 6;
+/// A message only counts the differences beyond this number.
+const MAX_LISTED_DIFFERENCES: usize = 6;
 
 /// The settings of a config, by key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ impl Settings {
         } else {
             // Two bytes tell values apart, and are too few to find a password by trying.
             let digest = Sha256::digest(value);
-            format!("{HIDDEN}{:02x}{:02x}", digest[0], digest[1])
+            format!("{CHECKSUM_PREFIX}{:02x}{:02x}", digest[0], digest[1])
         };
         self.0.insert(key.to_string(), value);
     }
@@ -72,7 +72,8 @@ impl Settings {
 
     /// Whether a network card is on this bridge, or may be because it names none.
     pub(crate) fn may_use_bridge(&self, bridge: &str) -> bool {
-        // The second word of a key is the number of its card.
+        // The second word of a key is the number of its card. An `xm` config has only the key `vif`
+        // for all cards, which thus counts as one card that names no bridge.
         let cards: BTreeSet<&str> = self
             .0
             .keys()
@@ -81,8 +82,8 @@ impl Settings {
             .collect();
         cards.iter().any(|card| {
             let named = self.0.get(&format!("vif {card} bridge"));
-            // Compare the name also as Open vSwitch reads it. xl.conf may choose the script, so the
-            // config does not show whether that is in use.
+            // The script `vif-openvswitch` reads `br0.20` as the bridge `br0` with a VLAN. xl.conf
+            // may choose that script, which the config does not show, so both readings count.
             named.is_none_or(|named| named == bridge || open_vswitch_bridge(named) == bridge)
         })
     }
@@ -107,7 +108,7 @@ impl Settings {
     fn describe_value(&self, key: &str) -> Message {
         match self.0.get(key) {
             None => msg!("not set"),
-            Some(value) if value.starts_with(HIDDEN) => msg!("set"),
+            Some(value) if value.starts_with(CHECKSUM_PREFIX) => msg!("set"),
             Some(value) => Message::plain(value),
         }
     }
@@ -120,7 +121,7 @@ pub(crate) fn describe_differences(
 ) -> Message {
     let keys = first_settings.differing_keys(second_settings);
     let mut listed = Vec::new();
-    for key in keys.iter().take(MOST_LISTED) {
+    for key in keys.iter().take(MAX_LISTED_DIFFERENCES) {
         let first = first_settings.describe_value(key);
         let second = second_settings.describe_value(key);
         // Two hidden values are both described as "set".
@@ -137,8 +138,8 @@ pub(crate) fn describe_differences(
             )
         });
     }
-    if keys.len() > MOST_LISTED {
-        listed.push(msg!("{} more", keys.len() - MOST_LISTED));
+    if keys.len() > MAX_LISTED_DIFFERENCES {
+        listed.push(msg!("{} more", keys.len() - MAX_LISTED_DIFFERENCES));
     }
     Message::join(listed, "; ")
 }

@@ -25,8 +25,10 @@ pub enum FailoverRefusal {
     /// DRBD here shows the peer as Primary.
     PeerIsPrimary {
         evidence: Message,
+        /// The peer's name for the message, which need not be a host name.
         peer: String,
     },
+    /// The data here may be old, which only `failover DOMU` accepts.
     DataMayBeOld(ResourceName),
     /// DRBD has changed while the other hosts were asked.
     DrbdChanged,
@@ -34,6 +36,7 @@ pub enum FailoverRefusal {
     NotPermitted(Note),
 
     // Reasons on another host that answers.
+    /// That host has a domain of the domU.
     DomainElsewhere {
         host: HostName,
         domain: Domain,
@@ -42,17 +45,21 @@ pub enum FailoverRefusal {
         /// This host is the domU's home.
         is_home_here: bool,
     },
+    /// The resource is Primary on that host.
     PrimaryElsewhere(HostName, ResourceName),
+    /// DRBD on the witness shows its peer `primary` as Primary.
     WitnessSeesPrimary {
         witness: HostName,
         resource: ResourceName,
         primary: String,
     },
+    /// That host has this state entry, of a migration that has not been finished.
     UnfinishedMigrationElsewhere(HostName, Box<StateEntry>),
     /// Another command is working on the domU on that host.
     BusyElsewhere(HostName),
     /// That host could not read all of its own state. With the errors.
     ReadErrorsElsewhere(HostName, String),
+    /// The domU's home is up, so the failover belongs there.
     HomeIsUp(HostName),
     /// The resource is down on that host. With the advice that brings it up.
     ResourceDownElsewhere(HostName, ResourceName, Box<Advice>),
@@ -69,8 +76,9 @@ pub enum FailoverRefusal {
     NoDeadHost,
     /// The host has sent its inventory.
     HostAnswers(HostName),
+    /// DRBD is connected to the host for this resource.
     StillConnected(HostName, ResourceName),
-    /// The host has sent no inventory, but may have reacted, as by refusing the login.
+    /// The host has sent no inventory, but may have responded, as by refusing the login.
     HostMayBeUp(HostName, NoAnswer),
     /// `host` has the domU's disks and does not answer, but was not named as dead. It is one of the
     /// `silent` hosts, which the advice adds to `--dead`.
@@ -100,6 +108,7 @@ pub enum FailoverRefusal {
 impl FailoverRefusal {
     /// The failure to print. The advice repeats `named_dead`, the hosts of `--dead`.
     pub fn failure(&self, domu: &DomuName, named_dead: &[HostName]) -> Failure {
+        // An option is missing, so this is reported as an error in the command line.
         if *self == FailoverRefusal::NoDeadHost {
             return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", self.why(domu)));
         }
@@ -149,7 +158,7 @@ impl FailoverRefusal {
             Self::DomainHere(why)
             | Self::PeerIsPrimary { evidence: why, .. }
             | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
-            Self::NotPermitted(evidence) => evidence.what.clone(),
+            Self::NotPermitted(note) => note.what.clone(),
             Self::DataMayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
             Self::DrbdChanged => {
                 msg!("DRBD has changed while the other hosts were asked; try again")
@@ -231,7 +240,8 @@ impl FailoverRefusal {
             |condition: Message| failover_again(domu, named_dead, &[], condition);
         match self {
             Self::DomainHere(_) => vec![recover],
-            // The link may be fine: StandAlone lasts until `recover` connects the two again.
+            // One end is StandAlone. The network may be fine: that end does not try to connect
+            // until `recover` is run on its host.
             Self::UpButDisconnected {
                 host,
                 standalone: Some(Side::There),
@@ -241,6 +251,13 @@ impl FailoverRefusal {
                 standalone: Some(Side::Here),
                 ..
             } => vec![recover],
+            // No end is known to be StandAlone, which points to the network.
+            Self::UpButDisconnected {
+                standalone: None, ..
+            } => vec![
+                Advice::Do(msg!("Restore the network link between the hosts.")),
+                recover.when(msg!("that is resolved")),
+            ],
             Self::PeerIsPrimary { peer, .. } => vec![
                 advice::retry_if_just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
@@ -249,7 +266,7 @@ impl FailoverRefusal {
             Self::DataMayBeOld(_) => {
                 vec![same_failover_if(msg!("its last writes may be lost"))]
             }
-            Self::NotPermitted(evidence) => evidence.advice.clone(),
+            Self::NotPermitted(note) => note.advice.clone(),
             Self::DomainElsewhere {
                 host,
                 is_left_over: true,
@@ -275,10 +292,6 @@ impl FailoverRefusal {
             Self::ReadErrorsElsewhere(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
                 same_failover_if(msg!("{} is switched off", host)),
-            ],
-            Self::UpButDisconnected { .. } => vec![
-                Advice::Do(msg!("Restore the network link between the hosts.")),
-                recover.when(msg!("that is resolved")),
             ],
             Self::BusyElsewhere(_) => vec![Advice::Do(msg!("Try again later."))],
             Self::StillConnected(host, _) => vec![advice::retry_if_just_died(host.as_str())],

@@ -16,11 +16,11 @@ pub enum StartCause {
     ClusterWithOutdatedPeers,
     /// `xl create`, `xl restore` or xendomains, of which `block-drbd` sees one disk.
     Hotplug,
-    /// `failover DOMU`: the operator vouches for the missing hosts, and accepts old data.
+    /// `failover DOMU`: the operator says that the absent hosts are dead, and accepts old data.
     Failover,
-    /// `failover ALL`: the operator vouches for the missing hosts.
+    /// `failover ALL`: the operator says that the absent hosts are dead. Old data is not accepted.
     FailoverOfHost,
-    /// Pacemaker has fenced the missing hosts.
+    /// Pacemaker has fenced the absent hosts.
     Fenced,
     /// This host is the target of a cold move.
     ColdArrival,

@@ -1,9 +1,12 @@
 //! Reads and writes the [`DomuNotes`] of this host: a small JSON file for each domU that has any.
 //!
 //! The notes hold the domU's stop mark, its takeover, which peer has sent its config, and its
-//! *abandoned* or *old* data: the data generations that a failover has left behind. Marks and
+//! abandoned data: the data generations that a failover has left behind on a dead host. Marks and
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
+//!
+//! A file that cannot be read is not overwritten, except to save a stop mark. Other changes to it
+//! are dropped without an error; see [`update`].
 
 use crate::core::damage::OwnFile;
 use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
@@ -20,10 +23,13 @@ use std::time::Duration;
 
 const FOLDER: &str = "/var/lib/xen-migrate/domus";
 
+// The file as a whole.
+
 fn path(domu: &DomuName) -> PathBuf {
     PathBuf::from(format!("{FOLDER}/{domu}.json"))
 }
 
+/// The notes of a domU, which are empty if it has no file.
 pub(in crate::host) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
     let path = path(domu);
     let unreadable = |why: Message| msg!("{}: {}", path.display(), why);
@@ -48,111 +54,6 @@ fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
     all
 }
 
-pub(in crate::host) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
-    all(system)
-        .into_iter()
-        .filter_map(|(domu, notes)| Some((domu, notes.mark?)))
-        .collect()
-}
-
-pub(in crate::host) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
-    all(system)
-        .into_iter()
-        .filter_map(|(domu, notes)| Some((domu, notes.takeover?)))
-        .collect()
-}
-
-pub(in crate::host) fn takeover(system: &dyn System, domu: &DomuName) -> Option<Takeover> {
-    read(system, domu).ok()?.takeover
-}
-
-pub(in crate::host) fn save_takeover(
-    system: &dyn System,
-    domu: &DomuName,
-    takeover: &Takeover,
-) -> Result<(), Message> {
-    // Read first, in order to fail if the file is damaged. `update` would silently drop the change.
-    read(system, domu)?;
-    update(system, domu, |notes| {
-        notes.takeover = Some(takeover.clone())
-    })
-}
-
-/// Forgets a failover, because the domU runs on another host now.
-pub(in crate::host) fn end_takeover(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    update(system, domu, |notes| {
-        notes.takeover = None;
-        notes.has_accepted_local_disks = false;
-    })
-}
-
-/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD. Without
-/// a takeover nothing is noted.
-pub(in crate::host) fn accept_local_disks(
-    system: &dyn System,
-    domu: &DomuName,
-) -> Result<(), Message> {
-    update(system, domu, |notes| {
-        notes.has_accepted_local_disks = notes.takeover.is_some()
-    })
-}
-
-/// The last config of the domU that a peer has sent.
-pub(crate) fn received_config(system: &dyn System, domu: &DomuName) -> Option<ReceivedConfig> {
-    read(system, domu).ok()?.config
-}
-
-pub(super) fn set_received_config(
-    system: &dyn System,
-    domu: &DomuName,
-    config: Option<ReceivedConfig>,
-) -> Result<(), Message> {
-    update(system, domu, |notes| notes.config = config)
-}
-
-/// Notes which data a failover leaves behind.
-pub(crate) fn save_abandoned_data(
-    system: &dyn System,
-    domu: &DomuName,
-    old: AbandonedData,
-) -> Result<(), Message> {
-    update(system, domu, |notes| notes.add_abandoned_data(old))
-}
-
-/// Forgets the old data of a resource, because no disk has it any more.
-pub(in crate::host) fn forget_old_data(
-    system: &dyn System,
-    domu: &DomuName,
-    resource: &ResourceName,
-) {
-    let forget = |notes: &mut DomuNotes| notes.abandoned.retain(|old| old.resource != *resource);
-    if let Err(why) = update(system, domu, forget) {
-        system.log(&why.english());
-    }
-}
-
-/// Replaces all notes of a domU by `kept`, which the caller has picked from a snapshot.
-pub(crate) fn replace_all(
-    system: &dyn System,
-    domu: &DomuName,
-    kept: DomuNotes,
-) -> Result<(), Message> {
-    update(system, domu, |notes| *notes = kept)
-}
-
-/// Like `save_abandoned_data`, for what another host has reported of old data. It is saved here,
-/// because that host may not answer at the next start. An error is only logged.
-pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
-    if let Err(why) = save_abandoned_data(system, domu, old.clone()) {
-        system.log(&why.english());
-    }
-}
-
-/// Forgets which data a failover has left behind, because the domU was started on it.
-pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    update(system, domu, |notes| notes.abandoned.clear())
-}
-
 /// The domUs among these whose notes cannot be read, and why.
 pub(crate) fn read_errors<'a>(
     system: &dyn System,
@@ -161,15 +62,6 @@ pub(crate) fn read_errors<'a>(
     domus
         .filter_map(|domu| Some((domu.clone(), read(system, domu).err()?.english())))
         .collect()
-}
-
-/// Removes the notes of a domU, even if they cannot be read.
-pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    let path = path(domu);
-    match system.remove(&path) {
-        Err(why) if why.kind() != ErrorKind::NotFound => Err(msg!("{}: {}", path.display(), why)),
-        _ => Ok(()),
-    }
 }
 
 /// Changes the notes under a lock.
@@ -198,6 +90,38 @@ fn update(
     written.map_err(|why| msg!("{}: {}", path.display(), why))
 }
 
+/// Replaces all notes of a domU by `kept`. `forget` uses this to keep no more than a stop mark.
+pub(crate) fn replace_all(
+    system: &dyn System,
+    domu: &DomuName,
+    kept: DomuNotes,
+) -> Result<(), Message> {
+    update(system, domu, |notes| *notes = kept)
+}
+
+/// Removes the notes of a domU, even if they cannot be read.
+pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    let path = path(domu);
+    match system.remove(&path) {
+        Err(why) if why.kind() != ErrorKind::NotFound => Err(msg!("{}: {}", path.display(), why)),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.check_json_folder::<_, DomuNotes>(OwnFile::DomuNotes, FOLDER, ".json");
+}
+
+// Stop marks.
+
+/// The marks of all domUs whose notes can be read.
+pub(in crate::host) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+    all(system)
+        .into_iter()
+        .filter_map(|(domu, notes)| Some((domu, notes.mark?)))
+        .collect()
+}
+
 /// Saves a mark, unless a later one is known.
 pub(in crate::host) fn save_mark(
     system: &dyn System,
@@ -211,6 +135,101 @@ pub(in crate::host) fn save_mark(
     })
 }
 
-pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_json_folder::<_, DomuNotes>(OwnFile::DomuNotes, FOLDER, ".json");
+// Takeovers.
+
+/// The takeovers of all domUs whose notes can be read.
+pub(in crate::host) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
+    all(system)
+        .into_iter()
+        .filter_map(|(domu, notes)| Some((domu, notes.takeover?)))
+        .collect()
+}
+
+/// The takeover of a domU. `None` also if its notes cannot be read.
+pub(in crate::host) fn takeover(system: &dyn System, domu: &DomuName) -> Option<Takeover> {
+    read(system, domu).ok()?.takeover
+}
+
+/// Saves a takeover. Unlike the other changes, this fails if the file cannot be read.
+pub(in crate::host) fn save_takeover(
+    system: &dyn System,
+    domu: &DomuName,
+    takeover: &Takeover,
+) -> Result<(), Message> {
+    // `update` would drop the change without an error.
+    read(system, domu)?;
+    update(system, domu, |notes| {
+        notes.takeover = Some(takeover.clone())
+    })
+}
+
+/// Forgets a failover, because the domU runs on another host now.
+pub(in crate::host) fn end_takeover(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        notes.takeover = None;
+        notes.has_accepted_local_disks = false;
+    })
+}
+
+/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD. That
+/// note belongs to the takeover, so without one it ends up unset.
+pub(in crate::host) fn accept_local_disks(
+    system: &dyn System,
+    domu: &DomuName,
+) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        notes.has_accepted_local_disks = notes.takeover.is_some()
+    })
+}
+
+// The config from a peer.
+
+/// Which peer has sent the domU's last config, and when. `None` also if the notes cannot be read.
+pub(crate) fn received_config(system: &dyn System, domu: &DomuName) -> Option<ReceivedConfig> {
+    read(system, domu).ok()?.config
+}
+
+pub(super) fn set_received_config(
+    system: &dyn System,
+    domu: &DomuName,
+    config: Option<ReceivedConfig>,
+) -> Result<(), Message> {
+    update(system, domu, |notes| notes.config = config)
+}
+
+// Abandoned data. It is called *old data* when a disk of the domU turns out to hold it.
+
+/// Notes which data a failover leaves behind.
+pub(crate) fn save_abandoned_data(
+    system: &dyn System,
+    domu: &DomuName,
+    abandoned: AbandonedData,
+) -> Result<(), Message> {
+    update(system, domu, |notes| notes.add_abandoned_data(abandoned))
+}
+
+/// Like `save_abandoned_data`, for old data that another host has reported. It is saved here too,
+/// because that host may not answer at the next start. An error is only logged.
+pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
+    if let Err(why) = save_abandoned_data(system, domu, old.clone()) {
+        system.log(&why.english());
+    }
+}
+
+/// Forgets the abandoned data of one resource, because no disk has it any more. An error is only
+/// logged.
+pub(in crate::host) fn forget_old_data(
+    system: &dyn System,
+    domu: &DomuName,
+    resource: &ResourceName,
+) {
+    let forget = |notes: &mut DomuNotes| notes.abandoned.retain(|old| old.resource != *resource);
+    if let Err(why) = update(system, domu, forget) {
+        system.log(&why.english());
+    }
+}
+
+/// Forgets all abandoned data, because the operator has had the domU started on it.
+pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    update(system, domu, |notes| notes.abandoned.clear())
 }

@@ -1,0 +1,82 @@
+//! What a round does if it cannot inspect this host or read the configs, or if a config is gone.
+//! The domUs concerned wait, so that the daemon checks them again.
+
+use super::{RoundScope, RoundTrigger};
+use crate::core::advice::Note;
+use crate::core::autostart::boot_state::{BootState, StartOutcome};
+use crate::core::command::OwnCommand;
+use crate::core::message::Message;
+use crate::core::start::Decision;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::host::store::autostart_files::{self, NamedConfig};
+use crate::msg;
+use crate::system::{System, To};
+use std::collections::BTreeSet;
+
+/// Records that all domUs of the round wait, because no decision is possible, and prints `why`.
+pub(super) fn let_all_wait(
+    context: Context<'_>,
+    boot_state: &mut BootState,
+    scope: RoundScope,
+    why: Message,
+) {
+    let system = context.system;
+    let files = match autostart_files::config_file_names(system) {
+        // Each of these gets a decision below. The daemon checks waiting domUs again, so a round
+        // over all of them counts as finished.
+        Ok(files) => {
+            if scope == RoundScope::AllDomus {
+                boot_state.has_unfinished_round = false;
+            }
+            files
+        }
+        // Only the domUs of earlier rounds are known, so an unfinished round stays unfinished.
+        Err(_) => boot_state.domus.keys().cloned().collect(),
+    };
+    for file in files {
+        if scope.includes(boot_state, &file) {
+            record_wait(system, boot_state, &file, why.clone());
+        }
+    }
+    context
+        .console
+        .print_message(To::Err, &msg!("no domU can be started: {}", why));
+}
+
+/// Removes the domUs from the boot state whose config is no longer among `configs`.
+///
+/// The daemon keeps a domU that is still waiting, and reports it: the folder may not be mounted, or
+/// an editor may be replacing the file. Only a `start` removes that one too.
+pub(super) fn forget_missing_configs(
+    context: Context<'_>,
+    boot_state: &mut BootState,
+    configs: &[NamedConfig],
+    trigger: RoundTrigger,
+) {
+    let files: BTreeSet<&String> = configs.iter().map(|(file, _)| file).collect();
+    // A domU that was taken over drops out of `configs` when it is left to its home again. That is
+    // no lost file, so it is removed first, even if it waits.
+    boot_state.forget_returned_takeovers(&files);
+    let keeps_waiting_domus = !matches!(trigger, RoundTrigger::Start(_));
+    let kept_although_missing = boot_state.retain_configs(&files, keeps_waiting_domus);
+    for file in kept_although_missing {
+        let what = msg!("{}/{} is gone", autostart_files::FOLDER, file);
+        let start = OwnCommand::Autostart("start").as_fix_if(msg!("it was removed on purpose"));
+        let why = Note::new(what, [start]);
+        let text = msg!("{}: waiting: {}", file, why);
+        context.console.print_message(To::Out, &text);
+        record_wait(context.system, boot_state, &file, why);
+    }
+}
+
+/// Records that the domU of a config waits. The config has not been read in this round, so the
+/// domU's name is the one from earlier rounds, if there is one.
+fn record_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: impl Into<Note>) {
+    let domu = boot_state
+        .domus
+        .get(file)
+        .and_then(|domu| domu.domu.clone());
+    let result = StartOutcome::Decided(Decision::Wait(why.into()));
+    boot_state.record_outcome(file, domu.as_deref(), Moment::from(system.now()), result);
+}

@@ -1,0 +1,105 @@
+//! Cleans up on the target after a migration to it has failed.
+
+use super::log;
+use crate::core::action::Action;
+use crate::core::message::{Message, ToMessage};
+use crate::core::migration::authorize::permit;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::StateEntry;
+use crate::host::act::actions::{self, ActionContext};
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, SnapshotPurpose};
+use crate::host::store::status_file;
+use crate::system::System;
+
+/// What a migration to this host has done before it failed.
+pub struct FailedReceive {
+    pub domu: DomuName,
+    /// The source.
+    pub peer: HostName,
+    /// The resources that the receiver has promoted, or has tried to.
+    pub promoted: Vec<ResourceName>,
+    /// It is certain that the domU has not run here: its memory was complete, and the source had
+    /// not given permission to run it.
+    pub never_ran: bool,
+}
+
+impl FailedReceive {
+    /// Notes that the domU never ran here, if that is certain, and demotes the promoted disks.
+    pub fn clean_up(self, context: Context<'_>) {
+        if self.promoted.is_empty() && !self.never_ran {
+            return;
+        }
+        let (system, domu) = (context.system, &self.domu);
+        let here = inspect::host_state(system, context.toolstack)
+            .and_then(|host_state| {
+                host_state.snapshot(system, domu, &self.promoted, SnapshotPurpose::General)
+            })
+            .map_err(Message::from);
+        // The note is written only if it is certain that no domain of the domU is left here.
+        let is_gone = |here: &DomuSnapshot| here.domains.is_empty() && here.read_errors.is_empty();
+        if self.never_ran && here.as_ref().is_ok_and(is_gone) {
+            self.note_never_ran(system);
+        }
+        self.demote(context, &here);
+    }
+
+    /// Demotes the disks at once: if the link were cut now, a second Primary would cause a split
+    /// brain. `here` is the domU's snapshot on this host.
+    ///
+    /// A disk stays Primary if there is no snapshot, or if [`permit`] refuses, as it does while a
+    /// domain of the domU is alive here. `recover` on the source then demotes it.
+    fn demote(&self, context: Context<'_>, here: &Result<DomuSnapshot, Message>) {
+        let (system, domu) = (context.system, &self.domu);
+        let action_context = ActionContext {
+            domu: domu.clone(),
+            peer: self.peer.clone(),
+            toolstack: context.toolstack,
+            drbd: None,
+            replicas: vec![],
+        };
+        for name in &self.promoted {
+            let action = Action::Demote(name.clone());
+            let here = here.as_ref().map_err(Message::clone);
+            let done = here
+                .and_then(|here| permit(&action, here, &self.peer))
+                .and_then(|()| actions::perform_action(system, &action_context, &action));
+            let text = match done {
+                Ok(()) => format!("{action}, for {domu} did not stay"),
+                Err(why) => format!("{action}: {}; the sender settles it", why.english()),
+            };
+            log(system, &text);
+        }
+    }
+
+    /// Marks in the state file that the domU never ran here. After a lost connection the source
+    /// cannot know that by itself. If its `xl` may have sent the permission to run, it resumes its
+    /// own domain only if it finds this note.
+    fn note_never_ran(&self, system: &dyn System) {
+        let domu = &self.domu;
+        let noted = status_file::update(system, |status_file| {
+            let is_this_migration = |entry: &&StateEntry| {
+                entry.state.is_in_flight() && entry.host.same_host(&self.peer)
+            };
+            if let Some(entry) = status_file
+                .state_entry(domu)
+                .filter(is_this_migration)
+                .cloned()
+            {
+                status_file.set_entry(StateEntry {
+                    never_ran_here: true,
+                    ..entry
+                });
+            }
+        });
+        let text = match noted {
+            Ok(()) => format!("{domu} has ended here before it was allowed to run"),
+            Err(why) => format!(
+                "{domu} never ran here, which could not be noted: {}",
+                why.to_message().english()
+            ),
+        };
+        log(system, &text);
+    }
+}
