@@ -70,6 +70,7 @@ fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
     match verb {
         XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
         XenMigrateVerb::Init(args) => args.write,
+        // Besides migrating, it runs `recover`, which can end a takeover.
         XenMigrateVerb::Rebalance(args) => !args.dry_run,
         XenMigrateVerb::Failover(args) => {
             // `failover ALL` starts a process with this option for each domU. Such a process sends

@@ -2,6 +2,9 @@
 //!
 //! The declaration counts only for disks that are *ahead* of the dead host: they have begun a new
 //! DRBD data generation without it. Their bitmap UUIDs prove that, and are saved with it.
+//!
+//! So the disks are sorted into two sets. A *covered* disk is saved with its UUIDs.
+//! An *uncovered* one is only named to the operator, and its domU goes on waiting for the host.
 
 use super::abandoned;
 use crate::core::advice::Advice;
@@ -28,6 +31,13 @@ use crate::start::single;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
+/// The disks of which a dead host has a replica, by whether they are ahead of it.
+struct DiskProofs<'a> {
+    /// Each with the bitmap UUIDs that prove it.
+    ahead: BTreeMap<ResourceName, BitmapUuids>,
+    not_ahead: Vec<&'a ResourceName>,
+}
+
 /// Saves the declaration and its takeovers. The disks of stopped domUs first begin a new data
 /// generation, because the declaration counts only for disks that are ahead of the dead host.
 ///
@@ -50,18 +60,22 @@ pub(super) fn save_declaration(
     let drbd = inspect::drbd_state(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
-        // Only the `proved` disks are saved. The `uncovered` ones are named in the message.
-        let (proved, mut uncovered) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
-        uncovered.extend(disks_left_out(system, &drbd, declaration, host));
-        // Two domUs may read the same disk, so it can be both proved and left out. Then its proof
-        // counts.
-        uncovered.retain(|name| !proved.contains_key(name));
+        let proofs = bring_disks_ahead(system, &drbd, &declaration.disks, host);
+        let (covered, mut uncovered) = (proofs.ahead, proofs.not_ahead);
+        uncovered.extend(disks_that_must_stay_uncovered(
+            system,
+            &drbd,
+            declaration,
+            host,
+        ));
+        // Two domUs may read the same disk, so it can be in both sets. Then its proof counts.
+        uncovered.retain(|name| !covered.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
             since: Moment::from(system.now()),
             declared_by: history::requester(context).unwrap_or_else(|| us.to_string()),
             reason: context.reason.unwrap_or_default().to_string(),
-            disks: proved,
+            disks: covered,
             domus: declaration.domus.clone(),
         };
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
@@ -77,19 +91,18 @@ pub(super) fn save_declaration(
     exit
 }
 
-/// The disks for which no proof is sought. The operator is told that `host` does not count as dead
-/// for them.
-fn disks_left_out<'a>(
+/// The disks for which no proof is sought, because this declaration must not cover them for `host`.
+fn disks_that_must_stay_uncovered<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     declaration: &'a Declaration,
     host: &HostName,
 ) -> Vec<&'a ResourceName> {
-    // The declaration must not cover disks whose data may be old, or the daemon would start their
-    // domUs. The host counts as dead for them only if an earlier declaration says so.
-    let mut names = disks_not_yet_declared(system, drbd, &declaration.possibly_stale_disks, host);
-    // Nor can it cover a shared resource of which the host is a tiebreaker. That host has no disk,
-    // so no UUID would show that it has been back and runs a domU on the resource.
+    // The daemon would start the domUs of these disks, although their data here may be old.
+    let stale = &declaration.possibly_stale_disks;
+    let mut names = not_covered_earlier(system, drbd, stale, host);
+    // The host may be the tiebreaker of a shared resource. It could come back and run a domU on
+    // that resource. As it has no disk, no UUID here would show that.
     for (tiebreaker, resource) in &declaration.shared_tiebreakers {
         if tiebreaker.same_host(host) {
             names.push(resource);
@@ -137,20 +150,16 @@ fn describe_declaration(
     }
 }
 
-/// The disks among these of which the absent host has a replica, and for which it does not count as
-/// dead.
-fn disks_not_yet_declared<'a>(
+/// The disks among these of which the absent host has a replica, except those for which an earlier
+/// declaration of its death still counts.
+fn not_covered_earlier<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
     host: &HostName,
 ) -> Vec<&'a ResourceName> {
     let mut names: Vec<&ResourceName> = names.iter().collect();
-    names.retain(|name| {
-        drbd.absent_links(name)
-            .iter()
-            .any(|link| link.leads_to(host))
-    });
+    names.retain(|name| has_absent_replica(drbd, name, host));
     for dead in drbd.dead_peers(system, &dead_hosts::read(system), &names) {
         if dead.host.same_host(host) && dead.check_still_counts().is_ok() {
             names.retain(|name| **name != dead.resource);
@@ -159,23 +168,25 @@ fn disks_not_yet_declared<'a>(
     names
 }
 
-/// Splits the disks of which the absent host has a replica. Returns those that are ahead of it,
-/// with their bitmap UUIDs, and then the others. On DRBD 9, a Primary that is not ahead yet is
-/// first made to begin a new data generation.
-fn prove_disks_ahead<'a>(
+/// Whether `host` has a replica of the resource, and is not connected.
+fn has_absent_replica(drbd: &DrbdState, name: &ResourceName, host: &HostName) -> bool {
+    drbd.absent_links(name)
+        .iter()
+        .any(|link| link.leads_to(host))
+}
+
+/// Reads which of these disks are ahead of the absent host. This also changes DRBD: on DRBD 9, a
+/// Primary that is not ahead yet is made to begin a new data generation.
+fn bring_disks_ahead<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
     host: &HostName,
-) -> (BTreeMap<ResourceName, BitmapUuids>, Vec<&'a ResourceName>) {
+) -> DiskProofs<'a> {
     let mut ahead = drbd.bitmap_uuids_of_each(system, &Vec::from_iter(names), host);
-    let mut others = Vec::new();
+    let mut not_ahead = Vec::new();
     for name in names {
-        let has_replica_there = drbd
-            .absent_links(name)
-            .iter()
-            .any(|link| link.leads_to(host));
-        if !has_replica_there || ahead.contains_key(name) {
+        if !has_absent_replica(drbd, name, host) || ahead.contains_key(name) {
             continue;
         }
         if begin_generation_if_primary(system, drbd, name)
@@ -183,15 +194,31 @@ fn prove_disks_ahead<'a>(
         {
             ahead.insert(name.clone(), uuids);
         } else {
-            others.push(name);
+            not_ahead.push(name);
         }
     }
-    (ahead, others)
+    DiskProofs { ahead, not_ahead }
+}
+
+/// Tries [`bring_disks_ahead`] for each host, and returns whether the disks are now ahead of all of
+/// them. It stops at the first host of which a disk is not.
+fn bring_ahead_of_all(
+    system: &dyn System,
+    drbd: &DrbdState,
+    names: &[ResourceName],
+    hosts: &[HostName],
+) -> bool {
+    for host in hosts {
+        let proofs = bring_disks_ahead(system, drbd, names, host);
+        if !proofs.not_ahead.is_empty() {
+            return false;
+        }
+    }
+    true
 }
 
 /// Makes the disks of a stopped domU Primary for a moment, so that they begin a new data
-/// generation. Does nothing if they are ahead of the hosts already. Nor on DRBD 8.3, for whose
-/// disks a host never counts as dead.
+/// generation. They are claimed as for a start, so the gate is asked. But no domU is created.
 fn begin_data_generations(
     context: Context<'_>,
     us: &HostName,
@@ -204,7 +231,6 @@ fn begin_data_generations(
     let mut starter = Starter::begin(context, &purpose)?;
     let host_state = session::host_state(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
-    // The disks are claimed as for a start, so the gate is asked. But no domU is created.
     let wanted = WantedStart {
         planned: &planned,
         cause: StartCause::FailoverOfHost,
@@ -214,12 +240,12 @@ fn begin_data_generations(
         &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
-    // A disk that is Primary already may get ahead by this attempt, without a claim.
-    let try_to_prove_ahead = |host| {
-        let (_, not_ahead) = prove_disks_ahead(system, drbd, disks, host);
-        not_ahead.is_empty()
-    };
-    if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(try_to_prove_ahead) {
+    // The bitmap UUIDs are not read on DRBD 8.3, so a declaration never counts for its disks.
+    if drbd.major_version == Some(DrbdVersion::V83) {
+        return Ok(());
+    }
+    // No promotion is needed if the disks are ahead already, or are Primary and get ahead now.
+    if bring_ahead_of_all(system, drbd, disks, hosts) {
         return Ok(());
     }
     // The declaration was planned before the domU was locked. The disks must still be good, and no

@@ -22,6 +22,11 @@ pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     answer.as_ref().is_ok_and(turned_away)
 }
 
+/// Asks one peer, and repeats the request if it is turned away.
+pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError> {
+    run_all(system, std::slice::from_ref(call), 1).remove(0)
+}
+
 /// Like [`run`], and does `work` while the first attempt is under way.
 pub(super) fn run_beside(
     system: &dyn System,
@@ -29,12 +34,8 @@ pub(super) fn run_beside(
     work: &mut dyn FnMut(),
 ) -> Result<Output, CallError> {
     let answer = system.run_beside(call, work);
-    repeat(system, std::slice::from_ref(call), vec![answer], 1).remove(0)
-}
-
-/// Asks one peer, and repeats the request if it is turned away.
-pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError> {
-    run_all(system, std::slice::from_ref(call), 1).remove(0)
+    let at_once = 1;
+    repeat(system, std::slice::from_ref(call), vec![answer], at_once).remove(0)
 }
 
 /// Asks several peers, at most `at_once` at a time. Repeating a request is safe, because one that

@@ -22,7 +22,7 @@ pub(crate) struct RootLogin<'a> {
 
 impl<'a> RootLogin<'a> {
     /// Finds the way to the peer, by trying to log in. If root's own config leads nowhere, it takes
-    /// the address and port from [`ssh::CONFIG`], so that they need not be in two files.
+    /// the address and port from [`ssh::SSH_CONFIG`], so that they need not be in two files.
     pub(crate) fn find_route(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
         let mut login = RootLogin {
             system,
@@ -69,6 +69,8 @@ impl<'a> RootLogin<'a> {
         Call::new("ssh", words)
     }
 
+    /// The settings that the peer's sshd has for this login. `None` if root cannot log in without
+    /// being asked, or sshd does not show them.
     pub(crate) fn sshd_settings(&self) -> Option<SshdSettings> {
         let output = self
             .run_without_prompt(SHOW_SETTINGS)

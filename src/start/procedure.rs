@@ -2,6 +2,7 @@
 //!
 //! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon
 //! holds the lock and the boot state for all its domUs, and uses [`check`] and the same claim.
+//! A *failover* here is also a start by Pacemaker after it has fenced the missing hosts.
 //!
 //! The *lock for starts* is one for the whole host, and guards the boot state. The caller takes the
 //! domU's own lock. A [`Starter`] is used in this order:
@@ -16,7 +17,7 @@ use crate::core::exit::Failure;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::{Decision, PeerAnswers, Permit, StartCause};
+use crate::core::start::{Decision, PeerAnswers, Permit};
 use crate::core::status_file::Moment;
 use crate::core::storage::start_needs_all_sharing_hosts;
 use crate::host::context::Context;
@@ -28,6 +29,10 @@ use crate::start::claim::{Claim, CreationTurn, NoQueue};
 use crate::start::inquiry::StartInquiry;
 use crate::start::lock::lock_starts;
 use crate::system::{LockGuard, System};
+
+/// The version of the boot state's format. A boot state that was never saved has 0, which its
+/// readers take to mean that nothing has run since the boot.
+const BOOT_STATE_VERSION: u32 = 1;
 
 /// What the gate says under the domU's lock, with the state of this host that it rests on.
 pub(crate) struct StartCheck<'a> {
@@ -45,9 +50,11 @@ impl StartCheck<'_> {
     }
 }
 
-/// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the
-/// domU's lock. `before` is an earlier inspection of this host, which may be older than that lock.
-/// Only a failover must pass one made under the lock, because this host may not be inspected again.
+/// Asks the other hosts, inspects this one again, and has the gate decide. The caller holds the
+/// domU's lock.
+///
+/// `before` is an earlier inspection of this host. A failover must have made it under the domU's
+/// lock, because the gate usually decides on that very one. For other starts it can be older.
 pub(crate) fn check<'a>(
     system: &dyn System,
     before: &HostState,
@@ -56,16 +63,18 @@ pub(crate) fn check<'a>(
     inquiry: &mut StartInquiry,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
-    // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their
-    // answers too. Where nobody is asked, no time passes, so `before` is still fresh.
-    let (answers, host_state) =
-        if cause.is_failover() && !start_needs_all_sharing_hosts(&planned.disks) {
-            (PeerAnswers::default(), before.clone())
-        } else {
-            // Asking can take long, so it comes before the inspection that the claim relies on.
-            let answers = inquiry.ask_under_lock(system, before, planned, cause);
-            (answers, before.to_cache().inspect(system)?)
-        };
+    // A failover has asked the other hosts itself. The gate needs their answers only for a domU on
+    // a shared resource, whose roles do not show where the domU runs.
+    let must_ask = !cause.is_failover() || start_needs_all_sharing_hosts(&planned.disks);
+    let (answers, host_state) = if must_ask {
+        // Asking can take long, so it comes before the inspection that the claim relies on. The
+        // cache saves detecting again what does not change, such as the host's name.
+        let answers = inquiry.ask_under_lock(system, before, planned, cause);
+        (answers, before.to_cache().inspect(system)?)
+    } else {
+        // No time has passed, so `before` is still fresh.
+        (PeerAnswers::default(), before.clone())
+    };
     // A domU that is being received must not be started. That does not stop a cold move, which
     // holds that lock itself, nor a failover, which ends the receiver.
     let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
@@ -101,9 +110,7 @@ impl<'a> Starter<'a> {
         let lock = lock_starts(context, purpose)?;
         let mut boot_state =
             autostart_files::boot_state_for_update(context.system, context.console);
-        // This is the version of the file's format. A boot state that was never saved has 0, which
-        // its readers take to mean that nothing has run since the boot.
-        boot_state.version = 1;
+        boot_state.version = BOOT_STATE_VERSION;
         Ok(Starter {
             context,
             purpose: purpose.to_string(),
@@ -175,8 +182,7 @@ impl<'a> Starter<'a> {
             // Other starts may have saved the boot state meanwhile, so ours must not replace it.
             // Only the outcome is carried over, and which options the claim has restored.
             None => {
-                let mut restored = wanted.own_resources();
-                restored.retain(|name| !resources_to_restore.contains(name));
+                let restored = restored_resources(wanted, &resources_to_restore);
                 relock_and_save(context, &self.purpose, wanted, &outcome, &restored)
             }
         };
@@ -199,6 +205,16 @@ impl<'a> Starter<'a> {
     }
 }
 
+/// The domU's own resources whose options need no restoring any more: all but `still_to_restore`.
+fn restored_resources(
+    wanted: WantedStart<'_>,
+    still_to_restore: &[ResourceName],
+) -> Vec<ResourceName> {
+    let mut restored = wanted.own_resources();
+    restored.retain(|name| !still_to_restore.contains(name));
+    restored
+}
+
 /// Takes the lock again, and adds the outcome to what other starts have saved meanwhile.
 /// `restored` has the resources whose options no longer need to be restored.
 fn relock_and_save(
@@ -217,8 +233,10 @@ fn relock_and_save(
 }
 
 /// Saves the boot state, with an entry for the domU if it was started: the daemon may be waiting to
-/// start it, and must see that it runs. A cold move gets no entry: it is a migration, which the
-/// state file records. Nor does a config outside the daemon's folder, as entries go by file name.
+/// start it, and must see that it runs.
+///
+/// A cold move gets no entry: it is a migration, which the state file records. Nor does a config
+/// outside the daemon's folder, because the key of this entry is a file name in that folder.
 fn note_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,
@@ -228,12 +246,11 @@ fn note_and_save(
     if let (StartOutcome::Started(_), Some(file)) = (outcome, wanted.planned.boot_file_name())
         && !wanted.cause.is_cold_move()
     {
-        let entry = match wanted.cause {
+        let entry = if wanted.cause.is_failover() {
             // `xen-drbd-auto status` shows such a domU as force-started, with the reason.
-            StartCause::Failover | StartCause::FailoverOfHost | StartCause::Fenced => {
-                StartOutcome::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
-            }
-            _ => outcome.clone(),
+            StartOutcome::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
+        } else {
+            outcome.clone()
         };
         let now = Moment::from(context.system.now());
         boot_state.record_outcome(file, Some(wanted.planned.domu.as_str()), now, entry);

@@ -34,7 +34,8 @@ impl Transport {
         }
     }
 
-    /// Looks for the child with the name of a transport, or else for the eldest child.
+    /// Looks for the child with the name of a transport, or else for the eldest child: with `xl -s`
+    /// in the domU's entry, the transport can be any program.
     ///
     /// Once a child is found, only one with the name of a transport replaces it. After the memory
     /// has been copied, a new child may be a hotplug script that releases the disks.
@@ -168,7 +169,8 @@ fn children(parent: u32) -> Vec<Process> {
     children
 }
 
-/// Whether the kernel says that a process has no children.
+/// Whether the kernel says that a process has no children. Its list skips a child only after it has
+/// shown another, so an empty one can be trusted.
 fn is_childless(pid: u32) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
         return false;

@@ -95,34 +95,43 @@ impl MigrationSpeeds {
         }
     }
 
-    /// How long a migration of `size` MiB takes by itself: the copy, and the shortest time that the
-    /// other steps have taken. Zero if nothing is known.
-    pub(crate) fn estimated_duration(&self, to: &HostName, size: u64) -> Duration {
-        let copy_seconds = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
-        let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size));
+    /// How long a migration of `size_mib` takes by itself: the copy, and the shortest time that the
+    /// other steps have taken, so the estimate errs on the short side. Zero if nothing is known.
+    pub(crate) fn estimated_duration(&self, to: &HostName, size_mib: u64) -> Duration {
+        let copy_seconds = self
+            .scale_to_size(to, size_mib, |copy| copy.seconds)
+            .unwrap_or(0);
+        let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size_mib));
         let other_seconds = self.samples(to).iter().map(|sample| sample.other_seconds);
         copy_time.saturating_add(Duration::from_secs(other_seconds.min().unwrap_or(0)))
     }
 
-    /// How long a migration of `size` MiB takes when it has the whole bandwidth limit. Zero
+    /// How long a migration of `size_mib` takes when it has the whole bandwidth limit. Zero
     /// without a limit. The memory is expected to compress as well as in earlier migrations.
-    fn time_at_limit(&self, to: &HostName, size: u64) -> Duration {
-        let wire_mib = self.scaled(to, size, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
-        let bytes = wire_mib.unwrap_or(size).saturating_mul(1 << 20);
+    fn time_at_limit(&self, to: &HostName, size_mib: u64) -> Duration {
+        let wire_mib = self.scale_to_size(to, size_mib, |copy| {
+            copy.wire_mib.unwrap_or(copy.memory_mib)
+        });
+        let bytes = wire_mib.unwrap_or(size_mib).saturating_mul(1 << 20);
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.bwlimit
             .map_or(Duration::ZERO, |limit| limit.time_for(bytes))
     }
 
-    /// Scales a figure of the earlier copies to the same host to `size` MiB. If they took 20 s for
+    /// Scales a figure of the earlier copies to the same host to `size_mib`. If they took 20 s for
     /// 2048 MiB in all, 1024 MiB give 10 s. `None` without earlier copies.
-    fn scaled(&self, to: &HostName, size: u64, figure: impl Fn(&MemoryCopy) -> u64) -> Option<u64> {
+    fn scale_to_size(
+        &self,
+        to: &HostName,
+        size_mib: u64,
+        figure: impl Fn(&MemoryCopy) -> u64,
+    ) -> Option<u64> {
         let (mut sum, mut memory_mib) = (0_u64, 0_u64);
         for EarlierMigration { copy, .. } in self.samples(to) {
             sum = sum.saturating_add(figure(copy));
             memory_mib = memory_mib.saturating_add(copy.memory_mib);
         }
-        sum.saturating_mul(size).checked_div(memory_mib)
+        sum.saturating_mul(size_mib).checked_div(memory_mib)
     }
 
     fn samples(&self, to: &HostName) -> &[EarlierMigration] {
@@ -153,11 +162,12 @@ impl MigrationSpeeds {
             needed: Duration::ZERO,
         };
         for planned in moves {
-            let (to, size) = (&planned.to, planned.copied_mib);
-            total_time_at_limit = total_time_at_limit.saturating_add(self.time_at_limit(to, size));
+            let (to, size_mib) = (&planned.to, planned.copied_mib);
+            total_time_at_limit =
+                total_time_at_limit.saturating_add(self.time_at_limit(to, size_mib));
             let end = busy_until.entry(planned.target_index).or_default();
             *end = end
-                .saturating_add(self.estimated_duration(to, size))
+                .saturating_add(self.estimated_duration(to, size_mib))
                 .max(total_time_at_limit);
             if *end > deadline {
                 overrun.late_domus.push(planned.domu.clone());
@@ -184,8 +194,8 @@ impl DeadlineOverrun {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);
         if minutes > MAX_ADVISED_MINUTES {
-            let before = OwnCommand::MigrateAll.to_string();
-            return Advice::If(msg!("you plan a shutdown"), before);
+            let migrate_all = OwnCommand::MigrateAll.to_string();
+            return Advice::If(msg!("you plan a shutdown"), migrate_all);
         }
         let path = SettingsFile::Evacuation.path();
         Advice::Do(msg!("Set DEADLINE={}m in {}.", minutes, path))

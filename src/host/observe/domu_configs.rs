@@ -17,7 +17,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::rc::Rc;
 
-/// The directories with config files. If two files define a domU, the first one counts.
+/// The directories with config files. If several define a domU, the earlier directory counts.
 pub(crate) const FOLDERS: [&str; 4] = [
     "/etc/xen/drbd-auto",
     "/etc/xen/auto",
@@ -37,6 +37,7 @@ pub(crate) struct ConfigText {
 
 impl ConfigText {
     pub(crate) fn open(system: &dyn System, path: &str) -> Result<ConfigText, String> {
+        // `xl create` and `xm create` take an argument such as `a=b` for a setting, not for a file.
         if path.contains('=') {
             return Err("a file name with = in it is an assignment to the toolstack".to_string());
         }
@@ -58,6 +59,9 @@ impl ConfigText {
     }
 }
 
+/// What each file defines, by its digest.
+type ConfigsByDigest = HashMap<String, Result<DomuConfig, ConfigError>>;
+
 /// The file, and what its plain text defines for `xm`.
 fn parse_xm_config(file: ConfigText) -> (ConfigText, Result<DomuConfig, ConfigError>) {
     let config = xm_config::config(&plain_text::normalized_text(&file.bytes));
@@ -70,7 +74,7 @@ fn parse_xm_config(file: ConfigText) -> (ConfigText, Result<DomuConfig, ConfigEr
 /// Parses config files, and keeps the results by the digest of each file. A file is parsed again
 /// only if it has changed, or was not understood. Clones share the results.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ConfigReader(Rc<RefCell<HashMap<String, Result<DomuConfig, ConfigError>>>>);
+pub(crate) struct ConfigReader(Rc<RefCell<ConfigsByDigest>>);
 
 impl ConfigReader {
     /// What each of these files defines.
@@ -100,6 +104,7 @@ impl ConfigReader {
         for (file, answer) in unparsed.into_iter().zip(answers) {
             self.cache_dry_run_output(toolstack, file, answer);
         }
+        // Every file is in the cache by now, with its config or its error.
         let cache = self.0.borrow();
         let read = |file: ConfigText| {
             let config = cache[&file.digest()].clone();

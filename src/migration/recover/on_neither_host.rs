@@ -1,8 +1,18 @@
 //! Ends a migration whose domU is on neither host, because both hosts lost their power or the guest
 //! was shut down.
 //!
-//! `recover` comes here when settling has found the domU nowhere. The migration is then taken out
-//! of both state files, so that the domU can be started like any other that is down.
+//! `recover` comes here when settling has found the domU nowhere. There are two cases:
+//!
+//! * The migration was interrupted: a state file still has it in flight.
+//! * It has ended, and the domU went down later. The state files only have what it has left, such
+//!   as the entry of a visit.
+//!
+//! In both, the state entries are changed so that the domU can be started like any other that is
+//! down.
+//!
+//! The *peer* is the other host of the migration, and `there` is its snapshot. This host need not
+//! be the source. It may also run the recovery because another host has asked for it, such as the
+//! peer at its boot. `Context::asked_by` then names that host.
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
@@ -11,7 +21,7 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
 use crate::host::context::Context;
@@ -21,9 +31,55 @@ use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
 
-/// Snapshots of both hosts, if neither has a domain of the domU and DRBD shows that no connected
-/// host uses its disks. The snapshots leave out the third hosts to which DRBD has lost its link, so
-/// that they do not keep the migration open: the next start asks about them.
+/// Ends the migration if the domU is on neither host, and prints how to start it. The exit code is
+/// then `Undecided`, because the domU is still down and a person has to look.
+///
+/// Returns `None` if the migration was not ended, because the domU may be on one of the hosts or a
+/// signal came. The caller then has to report `settled`, its result of settling. That is replaced
+/// by a new one if the domU may have turned up meanwhile.
+pub(crate) fn end_migration(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    settled: &mut SettlementAndError,
+) -> CommandResult<Option<Exit>> {
+    let (settlement, _step_error) = &*settled;
+    if !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
+        return Ok(None);
+    }
+    let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {
+        return Ok(None);
+    };
+    let (context, domu) = (session.context, session.domu.clone());
+    // A guest that reboots has no domain for a moment, and a migration in flight must not be taken
+    // back because of that. So wait for as long as a reboot may take, and look again.
+    if snapshots.iter().any(DomuSnapshot::has_migration_in_flight) {
+        context.err(msg!(
+            "{} is on neither host. Waiting a minute, in case it reboots ...",
+            domu
+        ));
+        if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
+            return Ok(None);
+        }
+        let Some(after) = snapshots_if_on_neither_host(session)? else {
+            // Only the command that ran `xl migrate` knows what that has reported.
+            let success_reported = false;
+            *settled = session.settle(migration, success_reported)?;
+            return Ok(None);
+        };
+        snapshots = after;
+    }
+    let [here, there] = snapshots;
+    update_state_files(session, migration, &here, &there)?;
+    forget_run_here_if_peer_asked(context, &domu, &here, &there);
+    print_stopped(context, &domu, &here, &there);
+    Ok(Some(Exit::Undecided))
+}
+
+/// Snapshots of this host and the peer, if neither has a domain of the domU and DRBD shows that no
+/// connected host uses its disks.
+///
+/// The snapshots leave out the third hosts to which DRBD has lost its link, so that they do not
+/// keep the migration open: the next start asks about them.
 fn snapshots_if_on_neither_host(
     session: &mut Session<'_>,
 ) -> CommandResult<Option<[DomuSnapshot; 2]>> {
@@ -44,7 +100,8 @@ fn snapshots_if_on_neither_host(
 /// Whether the host of `snapshot` does not have the domU, and nothing is under way that could
 /// bring it there. `other` is the other host of the migration.
 fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
-    // While two Primaries are allowed, the domU could be started on two hosts.
+    // The options in force differ from drbd.conf, or are not known. They may still allow two
+    // Primaries, so that the domU could be started on two hosts.
     let has_changed_options = snapshot
         .replicas
         .iter()
@@ -55,70 +112,80 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     // A domain that is being created has no name yet, and may be the domU's.
     let may_be_arriving =
         snapshot.nameless_domain_count != 0 || snapshot.receive_lock_holder.is_some();
+    // Another command holds the domU's lock, and may be starting it. A `recover` such as this one
+    // does not count, nor does a `reverse`.
+    let is_locked_by_other = refuse_if_locked(snapshot).is_err();
     snapshot.seems_stopped_everywhere()
         && !has_changed_options
         && !may_be_arriving
-        && refuse_if_locked(snapshot).is_ok()
+        && !is_locked_by_other
         && snapshot.read_errors.is_empty()
         && !was_sent_to_third
 }
 
-/// Takes the migration out of both state files if the domU is on neither host, and still is not
-/// after the time that a reboot may take. From then on the domU counts as stopped on the source, at
-/// home or visiting, and can be started there like any other. If its home has asked for the
-/// recovery, it counts as stopped there instead.
-///
-/// The exit code is `Undecided`, because the domU is still down and a person has to look.
-///
-/// `settled` is the caller's result of settling. It is replaced by a new one if the domU may have
-/// turned up during the wait.
-///
-/// Returns `None` if the migration was not ended, because the domU may be on one of the hosts or
-/// the wait was interrupted. The caller then has to report `settled`.
-pub(crate) fn end_migration(
+/// Ends the peer's entry of an arrival or a visit, and then changes the entry here. In this order,
+/// a failure on the peer leaves the entry here for the next `recover`.
+fn update_state_files(
     session: &mut Session<'_>,
     migration: &Migration,
-    settled: &mut SettlementAndError,
-) -> CommandResult<Option<Exit>> {
-    let (settlement, _) = &*settled;
-    if !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
-        return Ok(None);
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> CommandResult<()> {
+    let mut steps = Vec::new();
+    if has_entry_of_migration(there, &here.host) {
+        // This does nothing to an entry `Leaving`. The peer is the source then, and that entry
+        // stays until it runs the recovery itself.
+        steps.push(Step::there(Action::CancelIncoming));
     }
-    let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {
-        return Ok(None);
-    };
-    let (context, domu) = (session.context, session.domu.clone());
-    // A guest that reboots has no domain for a moment. An unfinished migration must not be taken
-    // back because of that.
-    if snapshots.iter().any(DomuSnapshot::has_migration_in_flight) {
-        context.err(msg!(
-            "{} is on neither host. Waiting a minute, in case it reboots ...",
-            domu
-        ));
-        if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
-            return Ok(None);
-        }
-        let Some(after) = snapshots_if_on_neither_host(session)? else {
-            // Only the command that ran `xl migrate` knows what that has reported.
-            let success_reported = false;
-            *settled = session.settle(migration, success_reported)?;
-            return Ok(None);
-        };
-        snapshots = after;
-    }
-    let [here, there] = snapshots;
-    update_state_files(session, migration, &here, &there)?;
-    let_asking_peer_start(context, &domu, &here, &there);
-    print_stopped(context, &domu, &here, &there);
-    Ok(Some(Exit::Undecided))
+    let action_here = action_on_entry_here(session, migration, here);
+    steps.push(Step::here(action_here));
+    // In a recovery, `to` is the other host, also if this one is the target.
+    let peer = &migration.to;
+    session.execute(peer, &steps).map_err(failed)
 }
 
-/// Lets the peer start the domU at its boot, if it has asked for the recovery of an interrupted
-/// migration: the peer may have lost its power while it had the domU.
+/// Whether the peer has the domU in flight, or as a visitor from this host.
+fn has_entry_of_migration(there: &DomuSnapshot, us: &HostName) -> bool {
+    let is_of_migration =
+        |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(us);
+    there.state_entry.as_ref().is_some_and(is_of_migration)
+}
+
+/// What becomes of the domU's entry on this host. It is removed, unless the domU goes on visiting
+/// this host as a stopped domU.
+fn action_on_entry_here(
+    session: &Session<'_>,
+    migration: &Migration,
+    here: &DomuSnapshot,
+) -> Action {
+    // The domU has come from no other host. So this is its home, where it needs no entry.
+    let Some(visiting) = migration.entry_when_stayed(&session.domu) else {
+        return Action::RemoveStateEntry;
+    };
+    // The domU was on its way to this host, and its arrival is taken back.
+    let is_target = here
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.state.is_incoming());
+    if is_target {
+        return Action::RemoveStateEntry;
+    }
+    // The domU's home has asked for the recovery, so the domU is left to it. The home may be
+    // booting, and then starts the domU, whereas this host may have no daemon that would.
+    let home_and_asker = migration.home.as_ref().zip(session.context.asked_by);
+    if home_and_asker.is_some_and(|(home, asker)| home.same_host(asker)) {
+        return Action::RemoveStateEntry;
+    }
+    Action::WriteStateEntry(visiting)
+}
+
+/// Removes from this host's boot state that the domU ran here, if the peer has asked for the
+/// recovery of an interrupted migration.
 ///
-/// A booting host starts no domU that seems to have been shut down on another. So this host removes
-/// from its boot state that the domU ran here.
-fn let_asking_peer_start(
+/// The peer may have lost its power while it had the domU, and should then start it at its boot.
+/// But a booting host starts no domU that seems to have been shut down on another. That is how it
+/// would look if this host still said that the domU ran here.
+fn forget_run_here_if_peer_asked(
     context: Context<'_>,
     domu: &DomuName,
     here: &DomuSnapshot,
@@ -131,45 +198,6 @@ fn let_asking_peer_start(
     if was_interrupted && has_peer_asked {
         autostart_files::forget_decision_if(context.system, domu, BootState::has_run_here);
     }
-}
-
-/// Takes the migration out of the peer's state file, and then out of the one here. The source keeps
-/// the entry that it would have if the domU had stayed.
-fn update_state_files(
-    session: &mut Session<'_>,
-    migration: &Migration,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-) -> CommandResult<()> {
-    let (context, domu) = (session.context, session.domu.clone());
-    let is_target = here
-        .state_entry
-        .as_ref()
-        .is_some_and(|entry| entry.state.is_incoming());
-    // If the domU's home has asked, the domU is left to it. The home may be booting, and then
-    // starts the domU, whereas this host may have no daemon that would.
-    let home_and_asker = migration.home.as_ref().zip(context.asked_by);
-    let is_left_to_home = home_and_asker.is_some_and(|(home, asker)| home.same_host(asker));
-    let update_here = match migration.entry_when_stayed(&domu) {
-        // The domU was visiting the source, but it does not stay on this host.
-        Some(_) if is_target || is_left_to_home => Action::RemoveStateEntry,
-        // The domU goes on visiting this host.
-        Some(visiting) => Action::WriteStateEntry(visiting),
-        // The source is the domU's home, and a domU at home has no entry.
-        None => Action::RemoveStateEntry,
-    };
-    let is_of_this_migration =
-        |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
-    let must_tell_peer = there.state_entry.as_ref().is_some_and(is_of_this_migration);
-    // The peer comes first: if that step fails, the entry here stays for the next `recover`.
-    // `CancelIncoming` takes back an arrival or a visit there, and leaves `Leaving` as it is.
-    let mut steps = Vec::new();
-    if must_tell_peer {
-        steps.push(Step::there(Action::CancelIncoming));
-    }
-    steps.push(Step::here(update_here));
-    session.execute(&migration.to, &steps).map_err(failed)?;
-    Ok(())
 }
 
 /// Prints that the domU is down, the state of its disks, and how to start it.

@@ -1,0 +1,45 @@
+//! Whether another host would, and could, send a domU to this one.
+//!
+//! Unlike in the other checks, `there` is the host that sends, and this host is the target.
+
+use super::{Check, Objection};
+use crate::core::advice::Advice;
+use crate::core::migrate_tab;
+use crate::core::names::HostName;
+use crate::core::snapshot::{DomuSnapshot, Promoter};
+use crate::msg;
+
+/// For `reverse`: the objection that `migrate2` on the host that has the domU would not send it to
+/// `us`, because neither its table nor its state file lets `us` fetch the domU.
+pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
+    // For a migration in flight, the objection is `Check::Interrupted`.
+    if there.has_migration_in_flight() || there.may_be_fetched_by(us) {
+        return None;
+    }
+    let (host, domu) = (&there.host, &there.domu);
+    let add = format!("echo '{domu}  {us}  --live' >>{}", migrate_tab::PATH);
+    let advice = match there.table_hosts {
+        // A second entry would make both invalid.
+        Some(_) => Advice::Do(msg!("Add {} to its entry on {}.", us, host)),
+        None => Advice::Fix(add).on(host),
+    };
+    let what = msg!("{} has no entry for {} with {}", host, domu, us);
+    Some(Objection::new(Check::Host, what, advice))
+}
+
+/// Whether `there` could not send the domU back, for lack of a migration key.
+///
+/// A host without a key sends over root's own ssh, or with xend, so `migrate2` takes no part.
+pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    // If neither `block-drbd` nor DRBD itself promotes a disk, only `migrate2` does so on the
+    // target. It also has to check a shared resource.
+    let needs_migrate2 = here
+        .disks
+        .iter()
+        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody)
+        || !here.shared_resources().is_empty();
+    let has_no_root_ssh = there
+        .details()
+        .is_some_and(|details| details.root_ssh == Some(false));
+    there.capabilities().is_keyless() && (needs_migrate2 || has_no_root_ssh)
+}
