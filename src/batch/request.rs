@@ -40,8 +40,8 @@ impl BatchRequest<'_> {
         }
     }
 
-    /// How many migrations may run at once, by `--jobs`. Cold moves run one at a time, so that only
-    /// one guest is down.
+    /// How many migrations may run at once, by `--jobs`. `None` stands for the default, one for
+    /// each target. Cold moves run one at a time, so that only one guest is down.
     pub(super) fn jobs(&self) -> Option<u16> {
         if self.flags().cold {
             Some(1)
@@ -66,7 +66,8 @@ impl BatchRequest<'_> {
         matches!(self, BatchRequest::Migrate(args) if args.shutdown)
     }
 
-    /// Whether this is `migrate ALL`, after whose success a person switches this host off.
+    /// Whether this is `migrate ALL` with any options, even `--shutdown` or `--except`. This host
+    /// may be switched off after it, so the run also checks that no other host still needs it.
     pub(super) fn empties_host(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.which.is_all())
     }

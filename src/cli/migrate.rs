@@ -1,4 +1,7 @@
-//! The arguments of `migrate` and of `reverse`.
+//! The arguments of `migrate` and of `reverse`. The doc comments of the fields are their `--help`.
+//!
+//! In `migrate web dom0-gamma`, the host is parsed here as one more domU. `applets/migrate.rs` then
+//! turns it into `--to`, because it takes the table to tell a host from a domU.
 
 use crate::cli::common::{
     BadValue, Verbosity, WireFlags, check_all_or_names, domu, host, jobs, time,
@@ -87,6 +90,7 @@ pub struct DomuSelection {
     /// JSON output, one event per line
     #[arg(long)]
     pub json: bool,
+    // `migrate ALL` runs one process for each domU, and passes this option to them.
     /// The texts in the JSON output are French: `migrate ALL` shows them to a person
     #[arg(long, hide = true)]
     pub french: bool,
@@ -114,7 +118,7 @@ impl DomuSelection {
         self.words.contains(&DomuArgument::All)
     }
 
-    /// The domU, if only one was named.
+    /// The domU, if only one was named, and there is no `--except`.
     pub(crate) fn single_domu(&self) -> Option<&DomuName> {
         match self.words.as_slice() {
             [DomuArgument::Domu(domu)] if self.except.is_empty() => Some(domu),
@@ -122,6 +126,7 @@ impl DomuSelection {
         }
     }
 
+    /// Refuses `ALL` together with names.
     pub(crate) fn check_usage(&self) -> Result<(), Failure> {
         check_all_or_names(
             self.is_all(),

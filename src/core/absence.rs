@@ -1,7 +1,7 @@
 //! Keeps the proof that a dead host has stayed away valid across resyncs between the surviving
 //! hosts. This matters only for a resource with three or more disks.
 //!
-//! The proof is the bitmap UUID that DRBD keeps for the dead host: the last data generation that
+//! The *proof* is the bitmap UUID that DRBD keeps for the dead host: the last data generation that
 //! this host has in common with it. A declaration that the host is dead is saved with that UUID,
 //! and counts only while it is unchanged ([`crate::core::dead_host`]).
 //!
@@ -9,11 +9,16 @@
 //!
 //! 1. A resyncs B. On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer
 //!    with the target's own last generation, say 20. On B it now looks as if C had been back.
-//! 2. A, the source, still has 10, and tells B so in a [`PeerAbsence`].
-//! 3. Both have the same data generation, so B saves a *note* that its 20 stands for 10
-//!    ([`RewrittenUuids`]). With that, B can do the same for A after a resync the other way.
+//! 2. A, the source, still has 10, and tells B so in a [`SurvivorView`].
+//! 3. Both have the same data generation, so A's proof holds for B too. B saves a *note* that its
+//!    20 stands for 10 ([`RewrittenUuids`]).
+//! 4. If B later resyncs A, it is A that loses the 10. B tells it the 10 from its note, and A saves
+//!    a note in turn.
 //!
 //! If C returns, its bitmap UUID is cleared on all survivors, and no note matches again.
+//!
+//! A resource has these UUIDs once for each volume. A [`BitmapUuids`] is always a proof, while a
+//! `Vec<u64>` is just what the metadata has, and may prove nothing.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::generation::{ROLE_BIT, VolumeUuids};
@@ -24,35 +29,41 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerAbsence {
     pub resource: ResourceName,
+    /// The absent peer.
     pub host: HostName,
     /// The survivor's current UUID of each volume.
     #[serde(rename = "current")]
     pub current_uuids: Vec<u64>,
-    /// The generation since which the peer has been away. `None`: the metadata does not show one.
+    /// The survivor's proof: the generation since which the peer has been away. `None`: it has
+    /// none.
     #[serde(rename = "since")]
     pub away_since: Option<BitmapUuids>,
-    /// An operator has declared the peer dead with this value of `away_since`.
+    /// An operator has declared the peer dead with this value of `away_since`, on the survivor that
+    /// tells it or on another.
     #[serde(rename = "is_declared")]
     pub is_declared_dead: bool,
 }
 
-/// Bitmap UUIDs that a resync has rewritten on this host, and what they were before.
+/// The note that the bitmap UUIDs on this host, which a resync has rewritten, stand for an earlier
+/// proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RewrittenUuids {
     pub resource: ResourceName,
+    /// The absent peer.
     pub host: HostName,
-    /// The bitmap UUIDs from before the resync.
+    /// The proof: 10 in the example.
     original: BitmapUuids,
-    /// The bitmap UUID of each volume when this note was made.
+    /// The bitmap UUID of each volume when this note was made: 20 in the example.
     bitmap: Vec<u64>,
     /// The current UUID of each volume when this note was made.
     current: Vec<u64>,
 }
 
-/// The metadata of a resource on this host about one absent peer.
+/// What this host has about one absent peer of a resource: DRBD's metadata, and any saved note.
 #[derive(Debug, Clone)]
 pub(crate) struct AbsentPeer {
     pub resource: ResourceName,
+    /// The absent peer.
     pub host: HostName,
     pub volumes: Vec<VolumeUuids>,
     /// The saved note, which may no longer apply.
@@ -60,101 +71,120 @@ pub(crate) struct AbsentPeer {
 }
 
 impl AbsentPeer {
-    /// The generation since which the peer has been away. If a resync has rewritten the bitmap
-    /// UUIDs here, these are the original ones from the note.
+    /// This host's proof: the generation since which the peer has been away. It comes from the note
+    /// if that still applies, and otherwise from the metadata. The metadata proves nothing unless
+    /// every volume has begun a generation without the peer.
     pub(crate) fn bitmap_uuids_if_ahead(&self) -> Option<BitmapUuids> {
-        self.original_bitmap_uuids()
+        self.proof_from_note()
             .cloned()
             .or_else(|| BitmapUuids::if_ahead_of_peer(&self.volumes))
     }
 
-    /// What this host knows of the absent peer, for another survivor. `declared` has the UUIDs with
-    /// which the peer was declared dead here.
-    pub(crate) fn to_peer_absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
+    /// The proof in the saved note, unless the peer may have been back since the note was made.
+    fn proof_from_note(&self) -> Option<&BitmapUuids> {
+        let note = self.rewritten_uuids.as_ref()?;
+        if note.bitmap != self.bitmap_of_each_volume() {
+            return None;
+        }
+        // An unchanged bitmap UUID is usually enough. The exception is a note that was made while
+        // the bitmap UUID and the current UUID were the same, say 30:
+        //
+        // 1. The peer returns, and DRBD clears the bitmap UUID.
+        // 2. The peer is lost again. DRBD makes the current 30 the bitmap UUID, and begins 40.
+        //
+        // The bitmap UUID is 30 again, and only the current UUID shows that something has happened.
+        let could_bitmap_recur = note.bitmap.iter().any(|uuid| note.current.contains(uuid));
+        if could_bitmap_recur && note.current != self.current_of_each_volume() {
+            return None;
+        }
+        Some(&note.original)
+    }
+
+    /// What this host tells another survivor. `declared_here` is the proof that was saved when the
+    /// peer was declared dead on this host, if it was.
+    pub(crate) fn to_peer_absence(&self, declared_here: Option<&BitmapUuids>) -> PeerAbsence {
         let away_since = self.bitmap_uuids_if_ahead();
-        let is_declared_here = declared.is_some() && away_since.as_ref() == declared;
+        let matches_declaration = declared_here.is_some() && away_since.as_ref() == declared_here;
+        // A note is made only for a proof with which some survivor has declared the peer dead.
+        let is_proof_from_note = self.proof_from_note().is_some();
         PeerAbsence {
             resource: self.resource.clone(),
             host: self.host.clone(),
-            current_uuids: self.current_uuids(),
-            // A note is only made for UUIDs that some survivor has a declaration for.
-            is_declared_dead: is_declared_here || self.original_bitmap_uuids().is_some(),
+            current_uuids: self.current_of_each_volume(),
             away_since,
+            is_declared_dead: matches_declaration || is_proof_from_note,
         }
     }
 
-    /// The note to save here after a connected survivor has told its view of the same peer. `None`
-    /// if this host does not need that survivor's proof, or cannot adopt it.
+    /// The note by which this host adopts the proof of a connected survivor, as in step 3 of the
+    /// example. `None` if it does not need that proof, or cannot adopt it. `declared_here` is the
+    /// proof that was saved when the peer was declared dead on this host, if it was.
     pub(crate) fn note_from_survivor(
         &self,
-        survivor_view: &PeerAbsence,
-        declared: Option<&BitmapUuids>,
+        their_view: &PeerAbsence,
+        declared_here: Option<&BitmapUuids>,
     ) -> Option<RewrittenUuids> {
-        let since = survivor_view.away_since.as_ref()?;
-        // Only a declaration, there or here, needs the proof.
-        if !survivor_view.is_declared_dead && declared != Some(since) {
+        let their_proof = their_view.away_since.as_ref()?;
+        // A proof is of use only if the peer was declared dead with it, on whichever survivor.
+        if !their_view.is_declared_dead && declared_here != Some(their_proof) {
             return None;
         }
-        // This host has a proof of its own, or the same UUIDs already.
-        let own_view = self.to_peer_absence(declared);
-        if own_view.is_declared_dead || own_view.away_since == survivor_view.away_since {
+        // This host needs nothing if its own proof is that of a declaration, or is the same anyway.
+        let our_view = self.to_peer_absence(declared_here);
+        if our_view.is_declared_dead || our_view.away_since == their_view.away_since {
             return None;
         }
         // DRBD clears the bitmap UUID when the peer has been back.
-        if self.bitmap_uuids().contains(&0) {
+        if self.bitmap_of_each_volume().contains(&0) {
             return None;
         }
         // The survivor's proof is about its own data, so it holds here only for the same data.
-        if survivor_view.current_uuids != own_view.current_uuids {
+        if their_view.current_uuids != our_view.current_uuids {
             return None;
         }
-        Some(self.note_standing_for(since))
+        Some(self.note_standing_for(their_proof))
     }
 
-    /// The note to save after a promotion that has begun a generation without the peer. `before` is
-    /// the metadata from before the promotion. A new current UUID can make the old note invalid,
-    /// so the note is renewed if the bitmap UUIDs are still the same.
+    /// A new note for the same proof, if a promotion has made the saved one invalid. `before` is
+    /// from before the promotion, and `self` from after it.
+    ///
+    /// The promotion has begun a generation without the peer, and so has changed the current UUID.
+    /// [`Self::proof_from_note`] may take that for a return of the peer, but here the cause is
+    /// known.
     pub(crate) fn note_after_promotion(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
-        let original = before.original_bitmap_uuids()?;
-        let is_note_invalid = self.original_bitmap_uuids().is_none();
-        if is_note_invalid && self.bitmap_uuids() == before.bitmap_uuids() {
-            Some(self.note_standing_for(original))
-        } else {
-            None
+        let proof = before.proof_from_note()?;
+        // The saved note still applies.
+        if self.proof_from_note().is_some() {
+            return None;
+        }
+        // Only a new current UUID is excused. With another bitmap UUID the proof is lost.
+        if self.bitmap_of_each_volume() != before.bitmap_of_each_volume() {
+            return None;
+        }
+        Some(self.note_standing_for(proof))
+    }
+
+    /// A note that the present UUIDs stand for `proof`.
+    fn note_standing_for(&self, proof: &BitmapUuids) -> RewrittenUuids {
+        RewrittenUuids {
+            resource: self.resource.clone(),
+            host: self.host.clone(),
+            original: proof.clone(),
+            bitmap: self.bitmap_of_each_volume(),
+            current: self.current_of_each_volume(),
         }
     }
 
-    fn current_uuids(&self) -> Vec<u64> {
+    /// The current UUIDs, without the bit in which DRBD keeps the role.
+    fn current_of_each_volume(&self) -> Vec<u64> {
         let volumes = self.volumes.iter();
         volumes.map(|volume| volume.current & !ROLE_BIT).collect()
     }
 
-    fn bitmap_uuids(&self) -> Vec<u64> {
+    /// The bitmap UUIDs for the peer, without the bit in which DRBD keeps the role.
+    fn bitmap_of_each_volume(&self) -> Vec<u64> {
         let volumes = self.volumes.iter();
         volumes.map(|volume| volume.bitmap & !ROLE_BIT).collect()
-    }
-
-    /// The bitmap UUIDs from before a resync rewrote them, if the note about that still applies.
-    fn original_bitmap_uuids(&self) -> Option<&BitmapUuids> {
-        let noted = self.rewritten_uuids.as_ref()?;
-        // If the peer returns and is lost again, the current UUID becomes its bitmap UUID, and a
-        // new generation begins. So a noted bitmap UUID that was also the current one would look
-        // unchanged after such a return. Only an unchanged current UUID rules that out.
-        let could_recur = noted.bitmap.iter().any(|uuid| noted.current.contains(uuid));
-        let still_applies = noted.bitmap == self.bitmap_uuids()
-            && (!could_recur || noted.current == self.current_uuids());
-        still_applies.then_some(&noted.original)
-    }
-
-    /// A note that the present UUIDs stand for `original`.
-    fn note_standing_for(&self, original: &BitmapUuids) -> RewrittenUuids {
-        RewrittenUuids {
-            resource: self.resource.clone(),
-            host: self.host.clone(),
-            original: original.clone(),
-            bitmap: self.bitmap_uuids(),
-            current: self.current_uuids(),
-        }
     }
 }
 

@@ -133,11 +133,10 @@ pub(crate) fn uplinks_lost_by_move(
     let (Some(source_bridges), Some(target_bridges)) = (source.bridges(), target.bridges()) else {
         return Vec::new();
     };
-    let mut lost = lost_uplinks(
-        source.bridges_used.iter().as_slice(),
-        target_bridges,
-        &[source_bridges],
-    );
+    let Some(used) = source.bridges_used.known() else {
+        return Vec::new();
+    };
+    let mut lost = lost_uplinks(used, target_bridges, &[source_bridges]);
     lost.retain(|lost_uplink| uplink_of(source_bridges, &lost_uplink.bridge) == Uplink::Live);
     lost
 }
@@ -236,7 +235,8 @@ impl DomuSnapshot {
         self.offers.as_ref().map(|offers| &offers.bridges)
     }
 
-    /// Whether the running domU is on a bridge that reaches no other machine.
+    /// Whether the running domU is on a bridge that reaches no other machine. That bridge may be
+    /// meant to be private: only [`lost_uplinks`] can tell, by comparing with the other hosts.
     pub(crate) fn lacks_an_uplink(&self) -> bool {
         let Some(bridges) = self.bridges() else {
             return false;

@@ -26,9 +26,11 @@ const MAX_WAIT: Duration = Duration::from_secs(120);
 /// How long a new process may take to join the queue.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The least time between the beginnings of two failovers. Each begins with a probe of the dead
-/// hosts. If those probes all ended together, they would all be too old together, and the queue
-/// would stand still for a new one.
+/// The least time between the beginnings of two failovers.
+///
+/// A domU is created only if some failover has probed the dead hosts in the last few seconds. Each
+/// failover begins with such a probe, so beginning them one by one keeps fresh probes coming.
+/// Otherwise all probes would grow old together, and the queue would stand still for a new one.
 pub(super) const LAUNCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often a failover checks whether it may go on, when it is about to be its turn. Every delay
@@ -100,8 +102,8 @@ pub(super) struct QueuedStart<'a> {
     place: QueuePlace<'a>,
     /// Checks that the dead hosts stay silent while this failover waits.
     pub silence_check: SilenceCheck,
-    /// When it stops waiting for the previous failover. The waits for both of its locks share this
-    /// one limit. `wait_until_next_in_line` sets it before the first; until then it is zero.
+    /// When it stops waiting for the previous failover, whichever of its two locks it waits for.
+    /// It is zero until [`Self::wait_until_next_in_line`] sets it.
     wait_deadline: Duration,
 }
 
@@ -124,11 +126,11 @@ impl<'a> QueuedStart<'a> {
         // not change the order of the rest.
         for domu in further_ahead {
             let until = system.clock() + MAX_WAIT;
-            if self
+            let lock = uncreated_lock(domu);
+            let end = self
                 .place
-                .wait_for_release(&uncreated_lock(domu), SLOW_POLL_INTERVAL, until)
-                == SleepEnd::Interrupted
-            {
+                .wait_for_release(&lock, SLOW_POLL_INTERVAL, until);
+            if end == SleepEnd::Interrupted {
                 return SleepEnd::Interrupted;
             }
         }
@@ -165,6 +167,7 @@ impl CreationTurn for QueuedStart<'_> {
         self.silence_check.check_drbd_now(system)?;
         // A new probe takes time, in which a signal may have arrived.
         fail_if_stop_requested(system)?;
+        // This domU's `xl create` begins now, so the next failover may promote its disks.
         self.place.queued_guard = None;
         Ok(())
     }

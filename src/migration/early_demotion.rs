@@ -2,6 +2,8 @@
 //!
 //! xl closes the disks first and then frees the memory, which takes minutes for a large guest. Both
 //! hosts would be Primary all that time, and a link that failed then could cause a split brain.
+//!
+//! xl also prints nothing during that time, so [`silence_limit_while_freeing`] allows for it.
 
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
@@ -24,19 +26,19 @@ pub(super) struct EarlyDemotion {
 impl EarlyDemotion {
     pub(super) fn new(here: &DomuSnapshot) -> EarlyDemotion {
         // The hotplug script demotes its own disks when xl closes them.
-        let phy = here
+        let without_script = here
             .disks
             .iter()
-            .filter(|d| d.promoter != Promoter::HotplugScript);
+            .filter(|disk| disk.promoter != Promoter::HotplugScript);
         EarlyDemotion {
-            resources: resources_of(phy).into_iter().cloned().collect(),
+            resources: resources_of(without_script).into_iter().cloned().collect(),
             target_runs: false,
         }
     }
 
-    /// Tries to demote the disks once the domU runs on the target. DRBD refuses to demote a disk
-    /// that is still open. What is left when xl ends is demoted then, and only a failure at that
-    /// time is reported.
+    /// Once the domU runs on the target, tries to demote the disks at each tick, which comes every
+    /// second. A failure is not reported, because DRBD refuses as long as a disk is still open.
+    /// What is left when xl ends is demoted by the cleanup of the migration, which does report.
     pub(super) fn on_event(&mut self, system: &dyn System, event: ProgramEvent<'_>) {
         match event {
             ProgramEvent::Line(line) => self.target_runs |= line.contains(TARGET_RUNS_LINE),

@@ -49,22 +49,38 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// monitor. A signal to this process does not end the program either; the caller decides what to do
 /// about it.
 pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
-    if !call.hides_lock_from_children && !call.dies_with_parent {
-        return run_command(real, call, command(real, call)?);
-    }
-    // These calls run through a helper process, which could not report that the program is not
-    // installed. So that is checked here.
-    find(call, &search_path(real))?;
     if call.hides_lock_from_children {
-        // The helper holds the lock in place of the program, whose children would inherit it.
-        let keeper = service::lock_keeper_call(call);
-        let output = run_command(real, &keeper, service::helper_command(real, &keeper)?)?;
-        service::keeper_result(call, output)
+        run_through_lock_keeper(real, call)
+    } else if call.dies_with_parent {
+        run_bound_to_this_process(real, call)
     } else {
-        // The helper asks the kernel to kill it when this process dies, and becomes the program.
-        let bound = service::helper_command(real, &service::parent_bound_call(call))?;
-        run_command(real, call, bound)
+        run_command(real, call, command(real, call)?)
     }
+}
+
+/// Runs a program whose children must not inherit the lock, such as `xl create`, which leaves the
+/// domU's monitor behind. The *keeper*, a second process of this executable, holds the lock in
+/// place of the program, and runs the program without it.
+fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
+    check_is_installed(real, call)?;
+    // The keeper ends the program at the limit of `call`, and has a longer limit itself.
+    let keeper = service::lock_keeper_call(call);
+    let output = run_command(real, &keeper, service::helper_command(real, &keeper)?)?;
+    service::keeper_result(call, output)
+}
+
+/// Runs a program that must die with this process. A second process of this executable asks the
+/// kernel for that, and then becomes the program by exec. So it is watched as the program itself.
+fn run_bound_to_this_process(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
+    check_is_installed(real, call)?;
+    let helper = service::helper_command(real, &service::parent_bound_call(call))?;
+    run_command(real, call, helper)
+}
+
+/// For a program that a second process is to start. That process could not report that the program
+/// is not installed.
+fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
+    find(call, &search_path(real)).map(drop)
 }
 
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
@@ -81,7 +97,8 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
             deadline.saturating_duration_since(now())
         });
         if time_left.is_zero() || program.has_printed_too_much() {
-            if !program.terminate(real) {
+            let has_ended = program.terminate(real);
+            if !has_ended {
                 return Err(unkillable_error(call));
             }
             program.read();
@@ -192,7 +209,8 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
         Input::Bytes(bytes) => files::memfd_with(bytes)
             .map_err(|why| not_started(call, &why))?
             .into(),
-        // `xl migrate-receive` stays in this process group, as it would without this program.
+        // A program that takes over our input, such as `xl migrate-receive` or the ssh of a
+        // transport, also stays in our process group, as if it had been started in our place.
         Input::Inherited => return Ok(command),
     };
     // In a process group of its own it does not get the SIGINT of Ctrl-C: this process does, and
@@ -210,6 +228,7 @@ pub(crate) fn spawn(
 ) -> Result<Child, CallError> {
     let _one_at_a_time = lock_spawning();
     let mut start = || {
+        // The child inherits these descriptors. Ours are closed again right after it has started.
         let _locks = real.locks.descriptors_for(call)?;
         command.spawn()
     };
@@ -266,18 +285,19 @@ fn find(call: &Call, path: &OsStr) -> Result<PathBuf, CallError> {
             .map(|folder| folder.join(&call.program))
             .collect()
     };
-    let files: Vec<&PathBuf> = candidates.iter().filter(|file| file.is_file()).collect();
-    let Some(first) = files.first() else {
+    let existing: Vec<&PathBuf> = candidates.iter().filter(|file| file.is_file()).collect();
+    let Some(first) = existing.first() else {
         return Err(CallError::NotFound(call.program.clone()));
     };
-    let mut files = files.iter();
-    let found = files.find(|file| rustix::fs::access(**file, Access::EXEC_OK).is_ok());
-    // A file that may not be executed is installed, so its answer is unknown. That is not
-    // `NotFound`, from which callers conclude that nothing can run here.
-    found.map(|file| file.to_path_buf()).ok_or_else(|| {
-        let why = format!("{} may not be executed", first.display());
-        not_started(call, &why)
-    })
+    for &file in &existing {
+        if rustix::fs::access(file, Access::EXEC_OK).is_ok() {
+            return Ok(file.clone());
+        }
+    }
+    // The program is installed, although it may not be executed. That must not be `NotFound`, from
+    // which callers conclude that this host does not have it, and so that nothing can run here.
+    let why = format!("{} may not be executed", first.display());
+    Err(not_started(call, &why))
 }
 
 pub(crate) fn not_started(call: &Call, why: &dyn fmt::Display) -> CallError {

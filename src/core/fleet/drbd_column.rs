@@ -27,7 +27,9 @@ pub(crate) enum DrbdHealth {
     NotConnected,
     /// The domU runs on a disk that is Secondary, which it can neither read nor write.
     Secondary,
+    /// The disk of the host that is shown, or that of a peer, has failed.
     DiskFailed,
+    /// The resource is not up on any host that has answered.
     Down,
     StandAlone,
     /// Primary on several hosts that are not connected, so each has data that the others lack.
@@ -35,6 +37,7 @@ pub(crate) enum DrbdHealth {
     /// DRBD holds back the domU's reads and writes.
     Suspended,
     NoQuorum,
+    /// No disk was found, but this host could not read everything.
     Unknown,
 }
 
@@ -44,6 +47,7 @@ impl<'a> Domu<'a> {
     /// host that has the disk.
     pub(crate) fn disks_to_display(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
+            // No host has the domU, so the one with the remains of its migration comes first.
             Location::OnlyLeftoverDomain(host) => self.on(host),
             location => location.host().and_then(|host| self.on(host)),
         };
@@ -70,7 +74,8 @@ impl<'a> Domu<'a> {
     /// The state of the domU's worst disk.
     pub(crate) fn drbd_health(&self) -> DrbdHealth {
         let shown = self.disks_to_display();
-        if shown.is_empty() && self.here().has_read_errors() {
+        let has_disks = !shown.is_empty();
+        if !has_disks && self.here().has_read_errors() {
             return DrbdHealth::Unknown;
         }
         let mut worst = DrbdHealth::NoDisks;
@@ -83,9 +88,9 @@ impl<'a> Domu<'a> {
             if !self.is_busy() && on_host.runs_on_secondary(disk) {
                 worst = worst.max(DrbdHealth::Secondary);
             }
-            if self.is_dual_primary_enabled() {
-                worst = worst.max(DrbdHealth::DualPrimary);
-            }
+        }
+        if has_disks && self.is_dual_primary_enabled() {
+            worst = worst.max(DrbdHealth::DualPrimary);
         }
         if self.disks().any(|disk| disk.resync_stalled_since.is_some()) {
             worst = worst.max(DrbdHealth::ResyncStalled);
@@ -134,6 +139,7 @@ impl DomuOnHost<'_> {
 /// not quite that of [`DrbdHealth`]: "degraded" is an exception to "not connected", for example.
 fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
+    // `is_diskless` means on purpose, by `disk none` in drbd.conf.
     let is_own_disk_fine = replica.is_up_to_date() || disk.is_diskless();
     // A `client` is a peer that has no disk on purpose.
     let peer_disks: Vec<&Disk> = replica
@@ -172,7 +178,9 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
 /// Primary, the domU may be writing on a host that is not connected.
 fn do_two_hosts_get_every_write(disk: &DiskOnHost<'_>) -> bool {
     let has_writer = disk.is_primary() || disk.replica.peer_is_primary();
-    has_writer && disk.second_up_to_date_link().is_some()
+    // This host counts as the first of the two if its disk is UpToDate.
+    let are_two_up_to_date = disk.second_up_to_date_link().is_some();
+    has_writer && are_two_up_to_date
 }
 
 impl DrbdHealth {

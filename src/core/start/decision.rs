@@ -10,25 +10,32 @@ use crate::core::message::Message;
 use crate::core::stored_note::{as_lines, from_text};
 use serde::{Deserialize, Serialize};
 
-/// What to do with a domU, with the evidence for it. Where a variant has a [`NoStartReason`], its
-/// comment says what [`NoStartReason::is_healthy`] means for it.
+/// What to do with a domU, with the evidence for it.
+///
+/// In three of the variants there is nothing to start. Each of them can be *healthy*, or need an
+/// admin ([`NoStartReason::is_healthy`]).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "decision", content = "evidence", rename_all = "lowercase")]
 pub enum Decision {
     /// The config is invalid or has no DRBD disk. An admin must fix it.
     #[serde(deserialize_with = "from_text")]
     Fault(Message),
-    /// The domU is on this host. `is_healthy`: it runs under its own name.
+    /// The domU has a domain on this host. That is healthy if it runs under the domU's own name,
+    /// and not under one such as `web--incoming`.
     Exists(NoStartReason),
-    /// According to the state file the domU is on another host. `is_healthy`: DRBD does not
-    /// contradict that.
+    /// According to the state file the domU is on another host. That is healthy unless DRBD
+    /// contradicts it.
     Migrated(NoStartReason),
-    /// A disk of the domU is Primary on another host. `is_healthy`: it is not Primary here as well.
+    /// This host leaves the domU alone, for one of two reasons:
     ///
-    /// This variant also stands for a domU with [`NoStartReason::is_stopped_on_purpose`].
+    /// * Another host has it, as a disk that is Primary there or that host's answer shows. That is
+    ///   not healthy if the disk is Primary here as well.
+    /// * It is not to be started, although it may run nowhere
+    ///   ([`NoStartReason::is_stopped_on_purpose`]).
+    #[serde(rename = "ignored")]
     Ignored(NoStartReason),
     /// DRBD proves that no other host runs the domU, so it may be started.
-    #[serde(deserialize_with = "from_text")]
+    #[serde(rename = "claim", deserialize_with = "from_text")]
     Claim(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
     #[serde(with = "as_lines")]
@@ -45,8 +52,8 @@ pub struct NoStartReason {
     #[serde(rename = "well")]
     pub is_healthy: bool,
     /// The domU is left alone even if it runs nowhere: it is off, was shut down at its home, or is
-    /// a visitor that its home does not want started here. This is a flag of [`Decision::Ignored`]
-    /// and not a variant, because older versions read the boot state, too.
+    /// a visitor that its home does not want started here. This is a flag of
+    /// [`Decision::LeftAlone`] and not a variant, because older versions read the boot state, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "stopped")]
     pub is_stopped_on_purpose: bool,
@@ -58,12 +65,14 @@ impl Decision {
         Decision::Wait(reason.into())
     }
 
-    /// Whether a stop mark takes precedence over this decision, so that the gate reports the domU
-    /// as off instead. A mark must not hide a fault, or a sign that the domU runs somewhere.
+    /// Whether the gate reports a domU that `xen-migrate stop` has stopped as off, instead of
+    /// reporting this decision. "Off" must not hide a fault, or a sign that the domU runs
+    /// somewhere.
     pub(crate) fn yields_to_stop_mark(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
-            // If DRBD contradicts the state file, the entry is no sign that the domU runs.
+            // The state file says that the domU is on another host. That is a sign that it runs,
+            // but only as long as DRBD does not contradict it.
             Decision::Migrated(no_start) => !no_start.is_healthy,
             Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
         }
@@ -92,7 +101,7 @@ impl Decision {
         }
     }
 
-    /// Replaces the evidence. `Fault` and `Claim` have no advice, so they take only the text.
+    /// Replaces the evidence. `Fault` and `MayStart` have no advice, so they take only the text.
     pub(crate) fn set_evidence(&mut self, note: Note) {
         match self {
             Decision::Exists(no_start)

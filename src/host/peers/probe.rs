@@ -15,8 +15,9 @@ use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::System;
 
 /// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
-/// it responds to a ping over ssh, or if it responds at another of its addresses. A host that is
-/// alive no longer counts as dead here.
+/// it responds to a ping over ssh, or if it responds at another of its addresses.
+///
+/// For a host that is alive, this also records a sign of life, so it no longer counts as dead here.
 pub(crate) fn reachability(
     system: &dyn System,
     us: &HostName,
@@ -30,12 +31,14 @@ pub(crate) fn reachability(
     let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
     let connected_resource =
         |host: &HostName| resource_connected_to(&drbd.replicas, &drbd.conf.resources, host);
-    // The other addresses are tried in the background while the pings run.
+    // The other addresses are tried in the background while the pings run. That is not needed for a
+    // host to which DRBD is connected.
     let start_probes = |host: &HostName| match connected_resource(host) {
         Some(_) => OtherAddressProbes::default(),
         None => OtherAddressProbes::start(system, host, &drbd.conf.addresses),
     };
     let address_probes: Vec<_> = hosts.iter().map(start_probes).collect();
+    // A ping that sshd turns away is not repeated: that too shows that the host is up.
     let answers = system.run_all(&calls, MAX_PARALLEL_HOSTS);
     let mut probed = Vec::new();
     for ((peer, answer), address_probes) in peers.iter().zip(answers).zip(address_probes) {
@@ -72,6 +75,7 @@ pub(crate) fn ask_witnesses(
         .iter()
         .map(|witness| witness.probe_call(silent))
         .collect();
+    // What a witness has to say is needed, so it is asked again if its sshd turns the request away.
     let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
     let mut probe_results = Vec::new();
     for (witness, output) in witnesses.iter().zip(outputs) {

@@ -3,6 +3,9 @@
 //!
 //! `here` is the domU on the source, and `there` is the domU on the target. A check that fails adds
 //! an [`Objection`], which prevents the migration. [`cautions`] only warns.
+//!
+//! Most checks compare `here.needs`, what the domU requires of a host, with `there.offers`, what
+//! the target has. An older version sends no offers, and those checks then find nothing.
 
 use crate::core::advice::Advice;
 use crate::core::cpu::{CpuMismatch, Cpuid};
@@ -92,7 +95,8 @@ impl Checks<'_> {
     fn check_memory(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let (needed, free) = (here.memory_needed(), there.memory_available());
-        if here.domain_named(DomainNameKind::Plain).is_some() && free < needed {
+        let has_domain_to_send = here.domain_named(DomainNameKind::Plain).is_some();
+        if has_domain_to_send && free < needed {
             let what = msg!(
                 "{} has {} MiB free, {} needs {} MiB",
                 to,
@@ -186,6 +190,7 @@ impl Checks<'_> {
     /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
     fn check_cpu_pinning(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
+        // Each vCPU needs the lowest of its CPUs. With one pinned to 2-3 and one to 6-7, this is 6.
         let needed_cpu = self.here.needs.needed_cpu_number;
         let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
         if highest.is_some_and(|highest| highest < needed_cpu) {
@@ -213,6 +218,7 @@ impl Checks<'_> {
                 self.add_objection(Check::Bridges, what, create);
             }
         }
+        // An evacuation at shutdown accepts a lost uplink, and recognises it by `is_lost_uplink`.
         for lost in network::uplinks_lost_by_move(here, there) {
             self.objections.push(Objection {
                 is_lost_uplink: true,

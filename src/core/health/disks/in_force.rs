@@ -1,0 +1,117 @@
+//! Checks that DRBD runs as drbd.conf says: the resources are up, and have the options of the file.
+//!
+//! A migration changes the options for a while, for example to allow two Primaries. So a difference
+//! is reported only if no migration or other command accounts for it.
+
+use super::safe_advice::{if_safe_to_connect, may_connect_all};
+use super::{DrbdOnHost, names_where};
+use crate::core::advice::{Advice, Note};
+use crate::core::health::{Finding, HostFacts};
+use crate::core::names::{ResourceName, join, unique};
+use crate::core::snapshot::ResourceSnapshot;
+use crate::msg;
+
+/// The name in `--json` of the check of the options in force.
+const OPTIONS_CHECK: &str = "window";
+
+/// What is wrong with the options in force of a resource.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OptionsProblem {
+    /// Two Primaries are allowed, and not by drbd.conf.
+    LeftDualPrimary,
+    Unreadable,
+    OtherwiseChanged,
+}
+
+impl OptionsProblem {
+    fn of(resource: &ResourceSnapshot) -> Option<OptionsProblem> {
+        if resource.is_temporarily_dual_primary() {
+            Some(OptionsProblem::LeftDualPrimary)
+        } else if resource.options.is_none() {
+            Some(OptionsProblem::Unreadable)
+        } else if resource.has_changed_options() {
+            Some(OptionsProblem::OtherwiseChanged)
+        } else {
+            None
+        }
+    }
+}
+
+/// Warns of options that differ from drbd.conf or cannot be read, with one warning for each kind of
+/// problem.
+pub(super) fn check_options(
+    facts: &HostFacts<'_>,
+    drbd: &DrbdOnHost<'_>,
+    findings: &mut Vec<Finding>,
+) {
+    let names_with = |problem: OptionsProblem| {
+        names_where(drbd.resources, |resource| {
+            resource.replica.is_up()
+                && !is_change_expected(drbd, &resource.replica.resource)
+                && OptionsProblem::of(resource) == Some(problem)
+        })
+    };
+    let adjust = |names: &str| {
+        let fix = facts.fix_on(drbd.host, format!("drbdadm adjust {names}"));
+        if_safe_to_connect(drbd, fix)
+    };
+    if let Some(names) = names_with(OptionsProblem::LeftDualPrimary) {
+        let what = msg!("dual-primary mode of {} was left enabled", names);
+        findings.push(drbd.warning(OPTIONS_CHECK, what, adjust(&names)));
+    }
+    if let Some(names) = names_with(OptionsProblem::OtherwiseChanged) {
+        let what = msg!("the options of {} are not those of drbd.conf", names);
+        findings.push(drbd.warning(OPTIONS_CHECK, what, adjust(&names)));
+    }
+    if let Some(names) = names_with(OptionsProblem::Unreadable) {
+        let show = facts.see_on(drbd.host, format!("drbdsetup show {names}"));
+        let what = msg!("cannot read the DRBD options of {}", names);
+        findings.push(drbd.warning(OPTIONS_CHECK, what, show));
+    }
+}
+
+/// Whether changed options of this resource have an explanation: a command holds the lock of its
+/// domU, or the state file says that they are still to be restored. The latter is reported with the
+/// domU.
+fn is_change_expected(drbd: &DrbdOnHost<'_>, name: &ResourceName) -> bool {
+    let mut snapshots = drbd.health.snapshots.iter();
+    let its_domu = snapshots.find(|snapshot| snapshot.replica(name).is_some());
+    let is_locked = its_domu.is_some_and(|snapshot| snapshot.lock_holder().is_some());
+    let mut entries = drbd.inventory.state_entries.iter();
+    is_locked || entries.any(|entry| entry.resources_to_restore.contains(name))
+}
+
+/// Whether every resource that is up is known to have the options of drbd.conf.
+pub(super) fn are_as_in_drbd_conf(drbd: &DrbdOnHost<'_>) -> bool {
+    let mut resources = drbd.resources.iter();
+    !resources.any(|resource| resource.replica.is_up() && resource.has_changed_options())
+}
+
+/// Reports the resources that are down, with the advice to bring them up.
+pub(super) fn check_resources_are_up(
+    facts: &HostFacts<'_>,
+    drbd: &DrbdOnHost<'_>,
+    findings: &mut Vec<Finding>,
+) {
+    let replicas = drbd.resources.iter().map(|resource| &resource.replica);
+    let down: Vec<&ResourceName> = replicas
+        .filter(|replica| !replica.is_up())
+        .map(|replica| &replica.resource)
+        .collect();
+    if down.is_empty() {
+        return;
+    }
+    let names = join(&down, " ");
+    let bring_up = facts.fix_on(drbd.host, format!("drbdadm up {names}"));
+    let advice = match may_connect_all(drbd) {
+        Ok(()) => {
+            // A disk that has been replaced has no metadata yet, and needs `create-md` first.
+            let on_new_disks = Advice::bring_up_on_new_disks(&unique(down)).on(drbd.host);
+            vec![bring_up, on_new_disks.as_seen_from(&facts.here.host)]
+        }
+        // The advice for new disks is left out, because it runs `drbdadm up` too.
+        Err(refusal) => vec![refusal.advice_instead_of(bring_up)],
+    };
+    let what = msg!("DRBD is down for {}", names);
+    findings.push(Finding::fault(drbd.host, "drbd", Note::new(what, advice)));
+}
