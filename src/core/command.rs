@@ -13,58 +13,72 @@ pub(crate) const REASON_PLACEHOLDER: &str = "...";
 /// A command of this program, as advice prints it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnCommand<'a> {
-    Check,
-    CheckSync,
-    InitWrite,
+    // Setting up.
+    /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
+    Setup(&'a str),
     /// `init` without `--write`.
     ProposeEntries,
-    ReplaceConfig(&'a DomuName),
-    /// A command line as a person has typed it.
-    AsTyped(&'a str),
+    InitWrite,
+    ReplaceBlockDrbd,
+
+    // Inspecting and checking.
+    Status,
     StatusOfFleet,
     Where(&'a DomuName),
+    History(&'a DomuName),
+    /// `xen-migrate ping` to this host.
+    Ping(&'a str),
+    Check,
+    CheckSync,
+    CheckSyncDomu(&'a DomuName),
+    ReplaceConfig(&'a DomuName),
+
+    // Starting and stopping.
     /// `xen-migrate start`, which also takes back a `stop`.
     Start(&'a DomuName),
     /// `xen-drbd-auto start DOMU`, for a release without `xen-migrate start`.
     StartAsAtBoot(&'a DomuName),
     /// `xen-drbd-auto` with this verb.
     Autostart(&'static str),
-    Status,
-    History(&'a DomuName),
-    CheckSyncDomu(&'a DomuName),
-    /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
-    Setup(&'a str),
-    Ping(&'a str),
-    /// `migrate` to a host of the domU's entry.
-    MigrateAway(&'a DomuName),
-    MigrateAll,
-    ReverseAll,
-    ReverseEvacuated,
-    ReplaceBlockDrbd,
     Stop(&'a DomuName),
     Forget(&'a DomuName),
-    Recover(&'a DomuName),
-    RecoverAll,
-    Reverse(&'a DomuName),
+
+    // Migrating.
     Migrate {
         domu: &'a DomuName,
         to: &'a HostName,
     },
+    /// `migrate` to a host of the domU's entry.
+    MigrateAway(&'a DomuName),
+    MigrateAll,
+    Reverse(&'a DomuName),
+    ReverseAll,
+    ReverseEvacuated,
     Rebalance,
+    Recover(&'a DomuName),
+    RecoverAll,
+    EndMaintenance,
+
+    // Failing over.
     Failover {
         domu: &'a DomuName,
+        /// The hosts to name with `--dead`.
         dead: &'a [HostName],
         /// The reason, quoted for a shell. `None`: the placeholder.
         reason: Option<&'a str>,
     },
     FailoverAll {
+        /// The dead host whose domUs are to be started.
         host: &'a HostName,
+        /// Further hosts, to name with `--dead`.
         dead: &'a [HostName],
         except: &'a [DomuName],
         reason: Option<&'a str>,
     },
     NotDead(&'a HostName),
-    EndMaintenance,
+
+    /// A command line as a person has typed it.
+    AsTyped(&'a str),
 }
 
 impl<'a> OwnCommand<'a> {

@@ -8,10 +8,10 @@
 //! 2. That UUID survives reboots and power failures. The resync at the next connection replaces it,
 //!    whether or not any program is watching.
 //! 3. So the declaration is saved with the bitmap UUIDs ([`DeadHost`]), and counts for a disk only
-//!    while that disk still has the same ones ([`DeadPeer`]).
+//!    while that disk still has the same ones ([`DiskDeclaration`]).
 //!
-//! With three or more disks, [`crate::core::absence`] keeps the UUIDs across resyncs between the
-//! survivors.
+//! With three or more disks, a resync between two survivors can change these UUIDs too, although
+//! the dead host has stayed away. [`crate::core::absence`] deals with that.
 //!
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
@@ -41,6 +41,9 @@ pub struct DeadHost {
 }
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.
+///
+/// DRBD keeps the role in the lowest bit of a UUID. That `ROLE_BIT` is cleared in these, and in
+/// every UUID that is compared with them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BitmapUuids(pub(super) Vec<u64>);
 
@@ -49,6 +52,7 @@ const JUST_CREATED: u64 = 4;
 
 impl BitmapUuids {
     /// Whether any of these volumes has the absent peer's last generation as its current one.
+    /// Such a volume is back at the data that the peer was left with.
     pub(crate) fn is_current_in(&self, volumes: &[VolumeUuids]) -> bool {
         let mut pairs = self.0.iter().zip(volumes);
         pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)

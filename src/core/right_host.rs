@@ -5,17 +5,27 @@
 //! says "web is running on beta, not here.", and advises the same command on beta.
 //!
 //! [`TypedCommand::redirection`] makes that note. A [`Domu`] is what all hosts that have answered
-//! show of one domU, and a [`DomuOnHost`] is the part of one host. The domU's *current host* is the
-//! one that has its domain.
+//! show of one domU, and a [`DomuOnHost`] is the part of one host. The *right host* is the one on
+//! which the command works: the domU's home or the host that runs it, depending on the command.
+//!
+//! A `Domu` tells where it is with three degrees of certainty:
+//!
+//! * `current_host`: a host has answered that it has the domain, or that the domU is rebooting.
+//! * `is_shown_running_by_drbd`: its host has not answered, but DRBD is connected to that host and
+//!   shows it as Primary. `location.host()` names it.
+//! * `host_column`: the host that `status` would show, which may be only the likeliest one.
+
+mod through_home;
+
+pub(crate) use through_home::WayThroughHome;
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
-use crate::core::similar::did_you_mean;
-use crate::core::status_file::MigrationState;
 use crate::msg;
+use through_home::must_go_home;
 
 /// A command about domUs that a person has typed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +33,7 @@ pub struct TypedCommand {
     /// The whole command line, quoted for a shell.
     pub(crate) line: String,
     pub(crate) intent: CommandIntent,
-    /// The domUs that it names.
+    /// The names that it gives as domUs. In `migrate web beta`, the last one is really a host.
     pub(crate) domus: Vec<DomuName>,
     /// The host after `--to`.
     pub(crate) to: Option<HostName>,
@@ -54,15 +64,18 @@ impl TypedCommand {
         OwnCommand::AsTyped(&self.line)
     }
 
-    /// A note that says where `domu` is, and what to type. `None` if the command belongs on this
-    /// host. `named` has all domUs of the command that some host knows.
-    pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
+    /// A note that says where `domu` is, and what to type. `None` if the command may well belong on
+    /// this host, or if nothing is known about the domU's place.
+    ///
+    /// `all_domus` has all domUs of the command that some host knows, including `domu`.
+    pub(crate) fn redirection(&self, domu: &Domu<'_>, all_domus: &[Domu<'_>]) -> Option<Note> {
         let this_host = domu.here().host;
         let right_host = self.right_host_for(domu);
         if right_host == Some(this_host) {
             return None;
         }
-        // The note would say that the domU is not here, although it is.
+        // The domU is here, although the command belongs elsewhere, such as at a visitor's home.
+        // The note would wrongly say that it is not here.
         if domu.location.host() == Some(this_host) {
             return None;
         }
@@ -74,87 +87,14 @@ impl TypedCommand {
         {
             return None;
         }
-        let advice = self.advice(right_host, domu, named);
+        let advice = self.advice(right_host, domu, all_domus);
         Some(Note::new(whereabouts(domu)?, advice))
-    }
-
-    /// What to type instead. `right_host` is `None` if no suitable host is known to be up.
-    fn advice(
-        &self,
-        right_host: Option<&HostName>,
-        domu: &Domu<'_>,
-        named: &[Domu<'_>],
-    ) -> Option<Advice> {
-        match (self.intent, right_host) {
-            (CommandIntent::Failover, _) => None,
-            // The domU is at home, so there is nothing to reverse. The person may want it here.
-            (CommandIntent::Reverse, Some(home)) if may_come_from_home(domu) => {
-                let migrate = OwnCommand::Migrate {
-                    domu: &domu.name,
-                    to: domu.here().host,
-                };
-                Some(migrate.as_fix_if(msg!("it should run here")).on(home))
-            }
-            // The command can be repeated on another host only if all its domUs belong there.
-            (_, Some(host)) if self.all_belong_on(host, named) => {
-                Some(self.advice_on(host, domu, named))
-            }
-            _ => Some(OwnCommand::StatusOfFleet.as_see()),
-        }
-    }
-
-    fn all_belong_on(&self, host: &HostName, named: &[Domu<'_>]) -> bool {
-        named
-            .iter()
-            .all(|domu| self.right_host_for(domu) == Some(host))
-    }
-
-    /// What to type instead, if the command belongs on `host`.
-    fn advice_on(&self, host: &HostName, domu: &Domu<'_>, named: &[Domu<'_>]) -> Advice {
-        let home = answering_home(domu);
-        match (self.intent, home) {
-            (CommandIntent::Reverse, Some(home)) => home.how_to_receive(self.as_typed().as_fix()),
-            // The same command would fail at a home that has no config of the domU.
-            (CommandIntent::Start, Some(home))
-                if !home.has_config && domu.current_host().is_none() =>
-            {
-                home.how_to_start(&domu.name)
-            }
-            (CommandIntent::Migrate, Some(home)) => {
-                let to = self.target(named);
-                let current = domu.current_host();
-                if current.is_some_and(|current| must_go_home(current, to.as_ref())) {
-                    let way = WayThroughHome {
-                        domu: &domu.name,
-                        to: to.as_ref(),
-                        is_dry_run: self.is_dry_run,
-                        is_cold: self.is_cold,
-                    };
-                    way.advice(home)
-                } else {
-                    self.as_typed().as_fix().on(host)
-                }
-            }
-            _ => self.as_typed().as_fix().on(host),
-        }
-    }
-
-    /// The target of `migrate`: the host after `--to`, or else the last name on the command line
-    /// if no domU has it, as in `migrate web beta`.
-    fn target(&self, named: &[Domu<'_>]) -> Option<HostName> {
-        let last = self.domus.last()?;
-        let is_domu = named.iter().any(|domu| domu.name == *last);
-        if self.to.is_some() || is_domu {
-            return self.to.clone();
-        }
-        last.as_str().parse().ok()
     }
 
     /// The host that is up, and on which the command works for this domU.
     fn right_host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
         let running_host = match domu.current_host() {
             Some(current) => Some(current.host),
-            // Its host has not answered, but DRBD is connected to it and shows it as Primary.
             None if domu.is_shown_by_drbd() => domu.location.host(),
             None => None,
         };
@@ -165,77 +105,82 @@ impl TypedCommand {
             CommandIntent::Reverse | CommandIntent::Failover => home,
         }
     }
-}
 
-/// Whether the domU is a visitor that its `current` host would not send to `to`, so that it has to
-/// go home first.
-///
-/// A host sends a visitor back to where it came from, to its home, or to a host of the domU's entry
-/// in its own table. Without such an entry, the command must name the target.
-fn must_go_home(current: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
-    let Some(visit) = current
-        .state_entry
-        .filter(|entry| entry.state == MigrationState::Visiting)
-    else {
-        return false;
-    };
-    let Some(to) = to else {
-        return current.table_hosts.is_none();
-    };
-    // The domU is on the target already, so there is no way to find.
-    if to.same_host(current.host) {
-        return false;
-    }
-    let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(current.host));
-    let is_in_entry = has_host(current.table_hosts.unwrap_or_default(), to);
-    !is_way_back && !is_in_entry
-}
-
-/// The migration of a visitor to its home, and from there to `to`.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct WayThroughHome<'a> {
-    pub domu: &'a DomuName,
-    pub to: Option<&'a HostName>,
-    pub is_dry_run: bool,
-    pub is_cold: bool,
-}
-
-impl WayThroughHome<'_> {
-    /// The commands, or why the home would not send the domU on.
-    pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
-        let targets = home.table_hosts.unwrap_or_default();
-        let refused_target = match self.to {
-            Some(to) if !has_host(targets, to) => to,
-            _ => return home.how_to_receive(self.commands()),
+    /// What to type instead. `right_host` is `None` if no suitable host is known to be up.
+    fn advice(
+        &self,
+        right_host: Option<&HostName>,
+        domu: &Domu<'_>,
+        all_domus: &[Domu<'_>],
+    ) -> Option<Advice> {
+        if self.intent == CommandIntent::Failover {
+            return None;
+        }
+        let show_fleet = OwnCommand::StatusOfFleet.as_see();
+        let Some(right_host) = right_host else {
+            return Some(show_fleet);
         };
-        // The home would refuse, because its entry for the domU lacks the target.
-        if home.disks.iter().all(|disk| disk.may_be_on(refused_target)) {
-            return Advice::Do(msg!(
-                "Add {} to its entry on {}.",
-                refused_target,
-                home.host
-            ));
+        // The domU is at home, so there is nothing to reverse. The person may want it here.
+        if self.intent == CommandIntent::Reverse && runs_at_home_with_route_to_here(domu) {
+            let migrate = OwnCommand::Migrate {
+                domu: &domu.name,
+                to: domu.here().host,
+            };
+            return Some(migrate.as_fix_if(msg!("it should run here")).on(right_host));
         }
-        let no_disk = msg!(
-            "By drbd.conf, {} has no disk of {}.",
-            refused_target,
-            self.domu
-        );
-        did_you_mean(refused_target.as_str(), targets).unwrap_or(Advice::Do(no_disk))
+        // The command can be repeated on another host only if all its domUs belong there.
+        let belongs_there = |other: &Domu<'_>| self.right_host_for(other) == Some(right_host);
+        if !all_domus.iter().all(belongs_there) {
+            return Some(show_fleet);
+        }
+        let instead = self.advice_instead_of_repeating(domu, all_domus);
+        Some(instead.unwrap_or_else(|| self.as_typed().as_fix().on(right_host)))
     }
 
-    /// What to type at the home. A dry run can only show the first of the two migrations.
-    pub(crate) fn commands(&self) -> Advice {
-        let cold = if self.is_cold { " --cold" } else { "" };
-        let (domu, reverse) = (self.domu, OwnCommand::Reverse(self.domu));
-        match self.to {
-            _ if self.is_dry_run => Advice::See(format!("{reverse}{cold} --dry-run")),
-            Some(to) => {
-                let migrate = OwnCommand::Migrate { domu, to };
-                Advice::Fix(format!("{reverse}{cold} && {migrate}{cold}"))
+    /// The advice for the cases in which it may not be enough to type the same command on the right
+    /// host. `None` in all other cases, and if the domU's home has not answered.
+    fn advice_instead_of_repeating(
+        &self,
+        domu: &Domu<'_>,
+        all_domus: &[Domu<'_>],
+    ) -> Option<Advice> {
+        let home = answering_home(domu)?;
+        match self.intent {
+            // If the home is in maintenance, the advice adds that this has to end first.
+            CommandIntent::Reverse => Some(home.how_to_receive(self.as_typed().as_fix())),
+            // The start would fail at a home that has no config. The advice is to put one there.
+            CommandIntent::Start if !home.has_config && domu.current_host().is_none() => {
+                Some(home.how_to_start(&domu.name))
             }
-            None => Advice::Fix(format!("{reverse}{cold}")),
+            // A visitor may have no direct route to the target.
+            CommandIntent::Migrate => {
+                let to = self.migration_target(all_domus);
+                if !must_go_home(domu.current_host()?, to.as_ref()) {
+                    return None;
+                }
+                let way = WayThroughHome {
+                    domu: &domu.name,
+                    to: to.as_ref(),
+                    is_dry_run: self.is_dry_run,
+                    is_cold: self.is_cold,
+                };
+                Some(way.advice(home))
+            }
+            _ => None,
         }
+    }
+
+    /// The host to which `migrate` was told to send the domUs. `None` if the command names none.
+    fn migration_target(&self, all_domus: &[Domu<'_>]) -> Option<HostName> {
+        let last_name = self.domus.last()?;
+        if self.to.is_some() {
+            return self.to.clone();
+        }
+        // Without `--to`, the last name is the target if no domU has it, as in `migrate web beta`.
+        if all_domus.iter().any(|domu| domu.name == *last_name) {
+            return None;
+        }
+        last_name.as_str().parse().ok()
     }
 }
 
@@ -244,8 +189,8 @@ fn answering_home<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
     domu.on(domu.home()?)
 }
 
-/// Whether the domU runs at home, and its entry names this host.
-fn may_come_from_home(domu: &Domu<'_>) -> bool {
+/// Whether the domU runs at home, and its table entry there names this host as a target.
+fn runs_at_home_with_route_to_here(domu: &Domu<'_>) -> bool {
     answering_home(domu).is_some_and(|home| {
         let targets = home.table_hosts.unwrap_or_default();
         home.running_domain().is_some() && has_host(targets, domu.here().host)
@@ -264,7 +209,7 @@ fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     if let Some(home) = answering_home(domu) {
         return Some(msg!("{} is not here; its home is {}.", name, home.host));
     }
-    // What is left is the host that `status` would show, if it shows one.
+    // No host has answered that it runs the domU or is its home, so only weaker signs are left.
     let host = *domu.host_column().first()?;
     if domu.is_shown_by_drbd() {
         return Some(runs_elsewhere_message(name, host));

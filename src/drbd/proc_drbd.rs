@@ -23,7 +23,7 @@ use crate::drbd::parse_percent_in_hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
-/// The version of DRBD in `/proc/drbd`. `None` when there is no version line.
+/// Whether `/proc/drbd` is that of DRBD 8.3, 8.4 or 9. `None` when there is no version line.
 ///
 /// The number decides, as it does for the tools: `(compat 8.4)` after it only tells how the module
 /// was built.
@@ -32,7 +32,7 @@ pub(crate) fn major_version(text: &str) -> Option<DrbdVersion> {
     let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
     let major = numbers.next().flatten()?;
     let minor = numbers.next().flatten()?;
-    Some(of_version(major, minor))
+    Some(version_from_numbers(major, minor))
 }
 
 /// The version in full. The DRBD 9 that is proposed for Linux itself is called 8.4.11 there, with
@@ -60,10 +60,10 @@ pub(crate) fn version_of_tool(text: &str) -> Option<DrbdVersion> {
         .ok()
         .filter(|code| *code != 0)?;
     // The code has one byte each for the major version, the minor one and the patch level.
-    Some(of_version(code >> 16, (code >> 8) & 0xff))
+    Some(version_from_numbers(code >> 16, (code >> 8) & 0xff))
 }
 
-fn of_version(major: u32, minor: u32) -> DrbdVersion {
+fn version_from_numbers(major: u32, minor: u32) -> DrbdVersion {
     match (major, minor) {
         (0..=7, _) | (8, 0..=3) => DrbdVersion::V83,
         (8, _) => DrbdVersion::V84,
@@ -125,10 +125,9 @@ pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
 
 /// The resources that are up: those of drbd.conf that have a minor in `/proc/drbd`.
 ///
-/// On 8.x each volume has a role and a connection of its own. Where they differ, one Primary volume
-/// makes the resource Primary, here as on the peer, because a Primary must not be overlooked; else
-/// a role that is not `Secondary` counts. The connection is the first that is not `Connected`. If a
-/// volume is missing while others of its resource are up, its disk is `Diskless`.
+/// On 8.x each volume has a role and a connection of its own. Where they differ, the resource gets
+/// the role of [`combined_role`], and the first connection that is not `Connected`. If a volume is
+/// missing while others of its resource are up, its disk is `Diskless`.
 pub(crate) fn replicas(minors: &[Minor], configured: &[ResourceConfig]) -> Vec<Replica> {
     configured
         .iter()
@@ -180,8 +179,9 @@ fn replica(minors: &[Minor], configured: &ResourceConfig) -> Option<Replica> {
     })
 }
 
-/// The role that counts for several volumes: Primary if any is, else a role that this version does
-/// not know, else Unknown. It is Secondary only when all are.
+/// The role that counts for several volumes: Primary if any is, because a Primary must not be
+/// overlooked. Else it is a role that this version does not know, else Unknown. It is Secondary
+/// only when all are.
 fn combined_role<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
     let danger = |role: &Role| match role {
         Role::Primary => 3,
@@ -229,7 +229,7 @@ fn parse_minor(line: &str, below: &[&str]) -> Option<Minor> {
             .flat_map(|line| line.split_whitespace())
             .find_map(|word| word.strip_prefix("oos:")?.parse().ok()),
         sync_progress: below.iter().find_map(|line| progress(line)),
-        // The last word has the flags, and begins with `r` while I/O is running.
+        // The last word has the flags, and begins with `r` if I/O runs, or `s` if it is suspended.
         is_suspended: rest
             .split_whitespace()
             .next_back()
@@ -250,7 +250,8 @@ fn progress(line: &str) -> Option<u16> {
 fn connection(word: &str) -> (Connection, Replication) {
     match (Connection::from(word), Replication::from(word)) {
         (Connection::Connected, _) => (Connection::Connected, Replication::Established),
-        // The word names no resync or the like, so it is a state without a connection.
+        // The word names no resync or the like, so it is a state without a connection. `Off` and
+        // `Established` are words of DRBD 9 only.
         (connection, Replication::Other(_) | Replication::Off | Replication::Established) => {
             (connection, Replication::Off)
         }

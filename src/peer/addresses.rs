@@ -21,16 +21,17 @@ pub(crate) fn source_addresses(
     system: &dyn System,
     peer: &HostName,
 ) -> Result<Vec<IpAddr>, SourceAddressError> {
-    let route = ssh::route(system, peer).unwrap_or_default();
-    if route.is_proxied {
+    let ssh_config = ssh::route(system, peer).unwrap_or_default();
+    if ssh_config.is_proxied {
         let why = format!("{} has us go through another host", ssh::SSH_CONFIG);
         return Err(SourceAddressError::Other(why));
     }
-    if let Some(bound) = route.bind.and_then(|bind| bind.parse().ok()) {
+    if let Some(bound) = ssh_config.bind.and_then(|bind| bind.parse().ok()) {
         return Ok(vec![bound]);
     }
-    let name = route.host.unwrap_or_else(|| peer.to_string());
+    let name = ssh_config.host.unwrap_or_else(|| peer.to_string());
     let mut sources = Vec::new();
+    // This error stays if the name has no address. Otherwise the last error of a route replaces it.
     let mut failure = SourceAddressError::UnresolvedName(name.clone());
     for address in resolve(system, &name)? {
         match source_towards(system, address) {
@@ -61,6 +62,7 @@ fn source_towards(system: &dyn System, address: IpAddr) -> Result<IpAddr, String
     let route = system.run(&call).map_err(|error| error.to_string())?;
     let mut words = route.stdout.split_whitespace().skip_while(|w| *w != "src");
     match words.nth(1).and_then(|word| word.parse::<IpAddr>().ok()) {
+        // Another host would not see a connection come from a loopback address.
         Some(source) if source.is_loopback() && !address.is_loopback() => {
             Err("the route is the loopback".to_string())
         }

@@ -10,6 +10,12 @@ use crate::system::{Call, CallError, ExitStatus, Output, shortened};
 use crate::xen::migrate_log;
 use thiserror::Error;
 
+/// The most lines of messages about one file.
+const MOST_LINES: usize = 20;
+
+/// The length to which each line of a message is shortened.
+const LONGEST_LINE: usize = 300;
+
 /// Why a query or a command of the toolstack failed, with the command and the end of its messages.
 #[derive(Debug, Clone, Error)]
 pub enum XenError {
@@ -99,12 +105,6 @@ fn secrets(config: &str) -> Vec<String> {
     found
 }
 
-/// The most lines of messages about one file.
-const MOST_LINES: usize = 20;
-
-/// The length to which each line of a message is shortened.
-const LONGEST_LINE: usize = 300;
-
 impl From<CallError> for XenError {
     fn from(error: CallError) -> XenError {
         let text = error.to_string();
@@ -124,18 +124,19 @@ impl From<CallError> for XenError {
 /// domain the code is 2 or 6 with `xl` up to 4.6, 1 since 4.7, 3 with `xm` since 3.4, 1 before
 /// that, 255 with xend's XenAPI server, and `xl block-list` exits 0.
 ///
-/// Exit codes from 126 on are not the toolstack's. They come from a shell or from our wrapper
-/// `keep`, and mean a signal (128 and its number) or a program that could not be started.
+/// Exit codes from 126 on are not the toolstack's. They come from a shell, or from the helper that
+/// holds a lock while the toolstack runs (`system/service/helpers.rs`). They mean a signal (128 and
+/// its number), or a program that could not be started.
 pub(crate) fn classify_failure(toolstack: Toolstack, call: &Call, output: &Output) -> XenError {
     let stderr = &output.stderr;
     let why = migrate_log::migration_failure_reason(stderr).unwrap_or_else(|| tail(stderr));
     let text = format!("{call}: {}: {why}", output.status);
     // With the XenAPI server `xm list` prints that there is no such domain on standard output.
-    let xm_knows_none = toolstack == Toolstack::Xm
+    let xm_says_no_such_domain = toolstack == Toolstack::Xm
         && (output.stdout.starts_with("Error: no domain") || output.code() == Some(3));
     if is_query_failure(stderr) {
         XenError::NoToolstack(text)
-    } else if says_no_such_domain(stderr) || xm_knows_none {
+    } else if says_no_such_domain(stderr) || xm_says_no_such_domain {
         XenError::UnknownDomain(text)
     } else if matches!(output.status, ExitStatus::Exit(..126)) {
         XenError::Failed(text)

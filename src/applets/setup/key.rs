@@ -24,11 +24,12 @@ pub(super) fn ensure_public_key(
     let path = ssh::key_path(us);
     let public_path = format!("{path}.pub");
     if !ssh::has_key(system, us) {
+        // The key is named after the host, so after a rename there may be one under the old name.
         rename::warn_of_old_key(context, us);
         create_key(context, us, key_type, &public_path)?;
     }
-    let renew = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));
-    let bad_public_half = |text| failed(text).with_advice(renew.clone());
+    let rewrite_public_half = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));
+    let bad_public_half = |text| failed(text).with_advice(rewrite_public_half.clone());
     let bytes = system
         .read(Path::new(&public_path))
         .map_err(|why| bad_public_half(msg!("{}: {}", public_path, why)))?;
@@ -103,6 +104,7 @@ fn create_key(
     let comment = format!("xen-migrate@{us}");
     let mut words = vec!["-q", "-t", key_type, "-N", "", "-C", &comment, "-f", &file];
     if key_type == "rsa" {
+        // Older versions of ssh-keygen would use only 2048 bits.
         words.extend(["-b", "3072"]);
     }
     let call = Call::new("ssh-keygen", words).with_time_limit(Duration::from_secs(120));

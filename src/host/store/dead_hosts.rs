@@ -21,7 +21,8 @@ pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     serde_json::from_str(&String::from_utf8_lossy(&bytes)).unwrap_or_default()
 }
 
-/// Saves a declaration. If there is one about that host already, its disks and domUs are kept too.
+/// Saves a declaration. If there is one about that host already, the new time, author and reason
+/// replace the old ones, and the result covers the disks and domUs of both.
 pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
     update(system, |declarations| {
         match declarations
@@ -67,6 +68,7 @@ fn update(system: &dyn System, change: impl FnOnce(&mut Vec<DeadHost>)) -> Resul
     written.map_err(|why| msg!("{}: {}", PATH, why))
 }
 
+/// Checks the file for damage, which [`read`] passes over and `status` reports.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_json::<Vec<DeadHost>>(OwnFile::DeadHosts, PATH);
 }

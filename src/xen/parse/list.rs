@@ -29,7 +29,7 @@ pub(crate) fn list(toolstack: Toolstack, text: &str) -> Result<DomainListing, Un
     }
     let mut listing = DomainListing::default();
     for line in lines.filter(|line| !line.trim().is_empty()) {
-        if let Some(domain) = domain(toolstack, line) {
+        if let Some(domain) = parse_domain(toolstack, line) {
             listing.domains.push(domain);
         } else if toolstack == Toolstack::Xm
             && let Some(name) = halted_domain_name(line)
@@ -57,7 +57,7 @@ pub(crate) fn uuid(vm_list: &str, id: u32) -> Option<String> {
 
 /// Parses the line of one domain. The columns are read from the right, because a long name is not
 /// truncated and shifts the others (`xl_info.c`, `list_domains`; `main.py`, `xm_brief_list`).
-fn domain(toolstack: Toolstack, line: &str) -> Option<Domain> {
+fn parse_domain(toolstack: Toolstack, line: &str) -> Option<Domain> {
     let mut rest = line;
     let mut take_last_word = || {
         let (before, word) = rest.trim_end().rsplit_once(char::is_whitespace)?;
@@ -72,7 +72,7 @@ fn domain(toolstack: Toolstack, line: &str) -> Option<Domain> {
     if !is_seconds(time) {
         return None;
     }
-    let state = state(toolstack, take_last_word()?)?;
+    let state = parse_state(toolstack, take_last_word()?)?;
     let vcpus = take_last_word()?.parse().ok()?;
     let memory = take_last_word()?.parse().ok()?;
     let id = take_last_word()?.parse().ok()?;
@@ -86,9 +86,15 @@ fn domain(toolstack: Toolstack, line: &str) -> Option<Domain> {
     })
 }
 
-/// The name in the line of a managed domain that is halted. Its id and its state are blank. The
-/// positions of the other columns (`%-40s %3s %5d … %10s %8.1f`, the narrowest of all versions)
-/// show that these two are blank, and that no other one is missing.
+/// The name in the line of a managed domain that is halted. Its id and its state are blank:
+///
+/// ```text
+/// Name                                      ID   Mem VCPUs      State  Time(s)
+/// web                                            512     1                33.2
+/// ```
+///
+/// A line that lacks two other columns has as many words. So the gaps are measured too, against
+/// `%-40s %3s %5d … %10s %8.1f`, which is the narrowest format of all versions.
 fn halted_domain_name(line: &str) -> Option<String> {
     const NAME_WIDTH: usize = 40;
     const ID_WIDTH: usize = 3;
@@ -130,7 +136,7 @@ fn split_leading_spaces(text: &str) -> (usize, &str) {
 ///
 /// With `xl` the fifth is the reason of the shutdown (`---ss-` is suspended). `xm` has only `c` for
 /// crashed there, and then leaves out the `s` before it (`xc_domain.c`, `xc_domain_getinfo`).
-fn state(toolstack: Toolstack, word: &str) -> Option<DomainState> {
+fn parse_state(toolstack: Toolstack, word: &str) -> Option<DomainState> {
     let letters: [char; 6] = word.chars().collect::<Vec<_>>().try_into().ok()?;
     let flag = |at: usize, letter: char| match letters[at] {
         '-' => Some(false),

@@ -1,0 +1,163 @@
+//! Decides whether the data of a resource on this host is current and complete enough for a start.
+//!
+//! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
+//! drbd.conf says about it.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
+use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
+use crate::msg;
+
+/// Refuses if the data here may be old or incomplete. `proof` is why no other host uses it.
+pub(super) fn check_current(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+    proof: Proof,
+) -> Result<(), Note> {
+    // In the rollback of a cold move, a failed disk is judged as UpToDate if a peer has its data.
+    let mut as_judged = claim::replica_for_start(replica, facts.cause);
+    // DRBD calls a disk only Consistent if an absent peer may have newer data. But a declaration
+    // counts only while this disk is ahead of the dead peer, so the disk is judged as UpToDate.
+    if proof == Proof::DeclaredDeadEarlier {
+        as_judged = absent::with_consistent_as_up_to_date(as_judged);
+    }
+    if let Some(objection) = objection_to_data(&as_judged, configured, facts) {
+        return Err(objection);
+    }
+    check_no_writes_missed(facts, replica, configured)
+}
+
+/// Refuses if a volume here is Diskless, Failed or Inconsistent. Old data passes this check.
+pub(in crate::core::start) fn check_usable(replica: &Replica) -> Result<(), Note> {
+    let Some(volume) = replica
+        .volumes
+        .iter()
+        .find(|volume| volume.disk.is_unusable())
+    else {
+        return Ok(());
+    };
+    let what = msg!(
+        "DRBD resource {} has no usable disk here ({})",
+        replica.resource,
+        volume.disk
+    );
+    Err(Note::new(what, None))
+}
+
+/// Why the data on this host may be old or incomplete, by the disk states that DRBD shows here.
+pub(in crate::core::start) fn objection_to_data(
+    replica: &Replica,
+    configured: &ResourceConfig,
+    facts: &StartFacts<'_>,
+) -> Option<Note> {
+    objection_to_unattached_peer_disk(replica, configured, facts)
+        .or_else(|| objection_to_local_disk(replica, configured))
+}
+
+/// The objection if the disk of a connected peer is not attached, for example because it has
+/// failed. DRBD compares only attached disks, so the one here may say UpToDate and yet be older.
+fn objection_to_unattached_peer_disk(
+    replica: &Replica,
+    configured: &ResourceConfig,
+    facts: &StartFacts<'_>,
+) -> Option<Note> {
+    // In a cold move the guest has just run on this data, so there is none that is newer.
+    if facts.cause.is_cold_move() {
+        return None;
+    }
+    let (peer, volume) = replica.uncompared_peer_volume()?;
+    // This host has recorded that the guest ran on here after the peer's disk had failed.
+    if outlived::is_peer_disk_older(facts, replica, configured) {
+        return None;
+    }
+    let (name, domu) = (&replica.resource, facts.domu);
+    let what = msg!(
+        "disk {} on {} is {}, its data may be newer",
+        name,
+        DrbdLink::of(peer, Some(configured)).display_name(),
+        volume.disk
+    );
+    let command = OwnCommand::failover(domu).to_string();
+    let advice = Advice::If(msg!("its data is not newer"), command);
+    Some(Note::new(what, Some(advice)))
+}
+
+/// The objection to the first volume here that is not UpToDate, if there is one.
+fn objection_to_local_disk(replica: &Replica, configured: &ResourceConfig) -> Option<Note> {
+    let name = &replica.resource;
+    let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
+    let disk = &volume.disk;
+    // drbd.conf gives this host no disk, so there is nothing to repair.
+    if configured.has_diskless_volume() {
+        return Some(Note::new(
+            msg!("DRBD {} has no disk here (disk none)", name),
+            None,
+        ));
+    }
+    if matches!(disk, Disk::Diskless | Disk::Failed) {
+        let what = msg!("local disk {} is {}", name, disk);
+        // If a peer is missing, the failed disk may be the only one that has what was written
+        // since that peer was lost.
+        let advice = if replica.is_connected() {
+            Advice::replace_disk(name)
+        } else {
+            Advice::Do(msg!(
+                "It may have the last writes. Rescue its data before you replace it."
+            ))
+        };
+        return Some(Note::new(what, Some(advice)));
+    }
+    let is_resync =
+        |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);
+    let mut peer_volumes = replica.peers.iter().flat_map(|p| &p.volumes);
+    let what = if peer_volumes.any(|v| v.number == volume.number && is_resync(v)) {
+        msg!("local disk {} is {}, resync running", name, disk)
+    } else {
+        msg!("local disk {} is {}", name, disk)
+    };
+    Some(Note::new(what, None))
+}
+
+/// Refuses if a connected host has writes in its bitmap that did not reach the disk here.
+fn check_no_writes_missed(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Result<(), Note> {
+    // After a failed cold move there is no need: the guest has just run on this disk.
+    if facts.cause == StartCause::ColdRollback {
+        return Ok(());
+    }
+    let links_here = links(replica, Some(configured));
+    for there in &facts.answers.snapshots {
+        let Some(resource_there) = there.replica(&replica.resource) else {
+            continue;
+        };
+        // The comparison needs the name that the other host's drbd.conf has for this one.
+        let link_to_here = resource_there
+            .links()
+            .into_iter()
+            .find(|link| shared::leads_to_this_host(link, &links_here));
+        let Some(us) = link_to_here.as_ref().and_then(DrbdLink::host) else {
+            continue;
+        };
+        let ours = HostReplica {
+            host: us,
+            replica,
+            file: configured,
+        };
+        let theirs = HostReplica::of(&there.host, resource_there);
+        if let Some(mismatch) = ReplicaMismatch::between(ours, theirs)
+            && mismatch.has_missed_writes_on(us)
+        {
+            let advice = Advice::recover(facts.domu);
+            return Err(Note::new(mismatch.message(), Some(advice)));
+        }
+    }
+    Ok(())
+}

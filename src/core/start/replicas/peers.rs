@@ -1,0 +1,166 @@
+//! Decides from DRBD's view of the peers whether another host may be using a resource, and words
+//! the objection if so.
+//!
+//! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
+//! drbd.conf says about it.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role, connect};
+use crate::core::fleet::DrbdLink;
+use crate::core::names::{ResourceName, join};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::claim::{self, Proof};
+use crate::core::start::{StartCause, StartFacts, absent};
+use crate::msg;
+
+/// The proof that DRBD's view of the peers gives, or why it gives none.
+pub(super) fn proof_by_peers(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Result<Proof, Note> {
+    let Some(proof) = claim::proof(replica, configured) else {
+        return Err(objection_without_proof(facts, replica, configured));
+    };
+    // DRBD noted that the absent peers were Outdated when it lost them, but an admin may have
+    // forced a promotion there since. So they must confirm it over ssh, as they do for Pacemaker.
+    if proof == Proof::OutdatedPeers && facts.cause != StartCause::ClusterWithOutdatedPeers {
+        return Err(objection_without_proof(facts, replica, configured));
+    }
+    if proof == Proof::Quorum {
+        check_quorum_is_enough(facts, replica)?;
+    }
+    Ok(proof)
+}
+
+/// Refuses a start that rests on a quorum, unless the operator trusts the quorum and DRBD would
+/// promote.
+fn check_quorum_is_enough(facts: &StartFacts<'_>, replica: &Replica) -> Result<(), Note> {
+    let (name, missing) = (&replica.resource, missing_peers(replica));
+    if !facts.trust_quorum {
+        // The advice is not `--trust-quorum`, because that holds for every host, and outlasts
+        // the return of this one.
+        let advice = Advice::failover_if_dead(&missing, facts.domu);
+        let what = msg!(
+            "DRBD {} has quorum without {}, which may be running it",
+            name,
+            missing
+        );
+        return Err(Note::new(what, Some(advice)));
+    }
+    // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
+    // DRBD's `may_promote` counts as well.
+    if replica.may_promote != Some(true) {
+        let what = msg!(
+            "DRBD {} has quorum without {}, and may not promote",
+            name,
+            missing
+        );
+        let advice = Advice::failover_if_dead(missing, facts.domu);
+        return Err(Note::new(what, Some(advice)));
+    }
+    Ok(())
+}
+
+/// The objection if the peers give no proof. It names one that is not connected or not Secondary,
+/// and if possible one that does not count as dead.
+fn objection_without_proof(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Note {
+    let name = &replica.resource;
+    let in_the_way = replica
+        .peers
+        .iter()
+        .filter(|peer| peer.connection != Connection::Connected || peer.role != Role::Secondary);
+    let (dead, others): (Vec<&Peer>, Vec<&Peer>) = in_the_way.partition(|peer| {
+        absent::is_declared_dead(facts, name, &DrbdLink::of(peer, Some(configured)))
+    });
+    match others.first().or(dead.first()) {
+        Some(peer) => objection_to_peer(facts, configured, peer),
+        None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
+    }
+}
+
+/// The objection to a peer that is not connected or not Secondary, and so may be running the domU.
+pub(in crate::core::start) fn objection_to_peer(
+    facts: &StartFacts<'_>,
+    configured: &ResourceConfig,
+    peer: &Peer,
+) -> Note {
+    let link = DrbdLink::of(peer, Some(configured));
+    let (domu, name, host) = (facts.domu, &configured.resource, link.display_name());
+    match &peer.connection {
+        Connection::StandAlone => objection_to_standalone(facts, configured),
+        Connection::Connected => {
+            Note::new(msg!("DRBD {} is {} on {}", name, peer.role, host), None)
+        }
+        _ if absent::is_declared_dead(facts, name, &link) => {
+            let what = msg!(
+                "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
+                host,
+                name
+            );
+            // `block-drbd` cannot ask the other hosts for that confirmation, but `start` does.
+            let advice = if facts.cause == StartCause::Hotplug {
+                OwnCommand::Start(domu).as_fix()
+            } else {
+                Advice::failover_if_dead(host, domu)
+            };
+            Note::new(what, Some(advice))
+        }
+        state => {
+            if let Some(there) = absent::answer_of(facts, &link) {
+                return objection_to_answering_peer(there, name);
+            }
+            // If the peer was declared dead and that no longer counts, the objection says why.
+            let what = absent::why_declaration_has_lapsed(facts, name, &link)
+                .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
+            Note::new(what, Some(Advice::failover_if_dead(host, domu)))
+        }
+    }
+}
+
+/// The objection to a peer to which DRBD does not try to connect.
+fn objection_to_standalone(facts: &StartFacts<'_>, configured: &ResourceConfig) -> Note {
+    let (domu, name) = (facts.domu, &configured.resource);
+    // The usual advice is `recover`, for a split brain. But if drbd.conf allows two Primaries,
+    // there is another possible cause: a claim switches that option off for a while, and two ends
+    // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the
+    // option and connects. If it is a split brain after all, DRBD reports that then.
+    let may_adjust = connect::may_adjust(configured, facts.replica(name)).is_ok();
+    let command = if configured.options.two_primaries && may_adjust {
+        format!("drbdadm adjust {name}")
+    } else {
+        OwnCommand::Recover(domu).to_string()
+    };
+    let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
+    Note::new(what, Some(Advice::Fix(command)))
+}
+
+/// The objection when a disconnected peer answers over ssh. It does not advise a failover at once,
+/// because `failover` would refuse to declare that host dead.
+fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Note {
+    let host = &there.host;
+    let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
+    let advice = match there.any_replica(name) {
+        Some(resource) if resource.replica.is_standalone() => Advice::recover(&there.domu),
+        Some(resource) if resource.replica.is_up() => {
+            Advice::Do(msg!("Restore the network link between the hosts."))
+        }
+        _ => Advice::Do(msg!(
+            "Get DRBD running on {}, or switch that host off and use failover.",
+            host
+        )),
+    };
+    Note::new(what, Some(advice))
+}
+
+/// The names of the peers that are not connected, for a message.
+pub(super) fn missing_peers(replica: &Replica) -> String {
+    let peers = replica.peers.iter();
+    let missing = peers.filter(|p| p.connection != Connection::Connected);
+    join(missing.map(Peer::display_name), ", ")
+}

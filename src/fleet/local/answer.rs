@@ -1,0 +1,128 @@
+//! Makes the inventory with which this host answers a command that asks several hosts.
+
+use super::domus::default_listed_domus;
+use super::{LocalStatus, inspect_when_settled};
+use crate::core::drbd::Replica;
+use crate::core::inventory::{HostProblem, Inventory, InventoryScope};
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::fleet::own_inventory;
+use crate::host::context::Context;
+use crate::host::observe::generations;
+use crate::host::observe::inspect::{HostState, InspectError};
+use crate::msg;
+use std::collections::HashSet;
+
+/// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
+/// that has sent the request, or `None` on the host where the command runs.
+pub(crate) fn full_inventory(
+    context: Context<'_>,
+    scope: &InventoryScope,
+    asker: Option<&HostName>,
+) -> Result<Inventory, InspectError> {
+    // Only `check` asks for the health. Older peers expect the domUs' block devices in its
+    // inventory, and `inventory_for_status` leaves those out.
+    if scope.health {
+        own_inventory::inspect(context, scope, asker)
+    } else {
+        inventory_for_status(context, scope)
+    }
+}
+
+/// The inventory with what `status` and `failover` need besides: problems, the snapshots of unusual
+/// domUs, and what this host could start.
+fn inventory_for_status(
+    context: Context<'_>,
+    scope: &InventoryScope,
+) -> Result<Inventory, InspectError> {
+    let mut status = inspect_when_settled(context, |host_state| {
+        let host_state = host_state.prefetch_for_many_domus(context.system);
+        let mut listed = default_listed_domus(context, &host_state);
+        listed.retain(|domu| scope.includes(domu));
+        let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
+        // The inventory is usable without the snapshot of a domU.
+        let _ = status.add_snapshots(context.system);
+        Ok(status)
+    })?;
+    let mut snapshots = status.snapshots_worth_sending();
+
+    // What concerns the host as a whole is left out if only some domUs are asked for.
+    let mut problems = if scope.domus.is_empty() {
+        status.add_unmanaged_domains(context.system);
+        status.host_problems(context.system)
+    } else {
+        Vec::new()
+    };
+
+    // What a failover to this host needs to know: what fits here, and what the gate would refuse.
+    status.add_capacity(context.system);
+    let mut inventory = status.fleet.here;
+    own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
+
+    // The `Fleet` has added the resources that are down, but an inventory is sent without them.
+    inventory.replicas.retain(Replica::is_up);
+    // Connected disks can disagree without DRBD noticing. So each replica that is sent gets its
+    // data generation, which the host that asks compares with those of the other hosts.
+    let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
+    let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
+    let host_state = &status.host_state;
+    host_state.drbd.add_generations(context.system, replicas);
+    problems.extend(unread_generation_problems(host_state, &inventory.replicas));
+    Ok(Inventory {
+        snapshots,
+        problems,
+        ..inventory
+    })
+}
+
+impl LocalStatus {
+    /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
+    /// disks that the domU's config lacks, a reboot, a lost uplink, abandoned data, or a problem.
+    fn snapshots_worth_sending(&self) -> Vec<DomuSnapshot> {
+        let here = &self.fleet.here;
+        let configured: HashSet<_> = here
+            .configs
+            .iter()
+            .flat_map(|config| config.all_resources().map(|name| (&config.domu, name)))
+            .collect();
+        let mut snapshots = Vec::new();
+        for domu in self.domus() {
+            let Some(snapshot) = domu.here().snapshot else {
+                continue;
+            };
+            let has_other_disks = snapshot
+                .all_replicas()
+                .any(|resource| !configured.contains(&(&domu.name, &resource.replica.resource)));
+            if has_other_disks
+                || snapshot.is_rebooting
+                || snapshot.lacks_an_uplink()
+                || !snapshot.abandoned_data().is_empty()
+                || !domu.problems().is_empty()
+            {
+                snapshots.push(snapshot.clone());
+            }
+        }
+        snapshots
+    }
+}
+
+/// A problem for each replica whose data generation is needed, but could not be read. A
+/// disagreement with its peers would go unseen.
+fn unread_generation_problems(host_state: &HostState, replicas: &[Replica]) -> Vec<HostProblem> {
+    let mut problems = Vec::new();
+    for replica in replicas {
+        if replica.data_generation.is_none() && host_state.drbd.needs_data_generation(replica) {
+            problems.push(HostProblem {
+                resource: Some(replica.resource.clone()),
+                what: msg!(
+                    "cannot read the data generation of DRBD {}",
+                    replica.resource
+                ),
+                fix: None,
+                condition: None,
+                is_critical: false,
+            });
+        }
+    }
+    problems
+}

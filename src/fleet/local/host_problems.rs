@@ -1,0 +1,68 @@
+//! Collects the problems of this host that belong to no listed domU.
+
+use super::LocalStatus;
+use crate::core::command::OwnCommand;
+use crate::core::inventory::HostProblem;
+use crate::core::migrate_tab;
+use crate::core::names::DomuName;
+use crate::fleet::boot_domus;
+use crate::fleet::table_faults::table_faults;
+use crate::host::observe::login_sessions;
+use crate::host::store::{domu_lists, settings};
+use crate::msg;
+use crate::system::System;
+
+impl LocalStatus {
+    /// All of them: those of the setup, of the stray replicas and of the table.
+    pub(super) fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = self.config_problems(system);
+        for stray in self.stray_replica_problems(system) {
+            problems.push(HostProblem {
+                resource: Some(stray.resource),
+                what: stray.what,
+                fix: Some(OwnCommand::RecoverAll.to_string()),
+                condition: None,
+                is_critical: false,
+            });
+        }
+        let only_domus = None;
+        for fault in table_faults(system, &self.host_state, only_domus) {
+            let what = msg!("{} line {}: {}", migrate_tab::PATH, fault.line, fault.what);
+            problems.push(HostProblem::new(what, None));
+        }
+        problems
+    }
+
+    /// The problems that are neither in DRBD nor in a line of the table:
+    ///
+    /// * configs from which nothing can start at boot,
+    /// * a list of domUs that a standby may lack,
+    /// * table entries that this host has lost,
+    /// * damaged files, and errors in the settings,
+    /// * domUs in login sessions.
+    pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.listed);
+        problems.extend(domu_lists::problems(system));
+        // `init` gets lost entries back. If another problem advises that already, one is enough.
+        if !problems.iter().any(HostProblem::is_fixed_by_init) {
+            let own_list = self.host_state.own_list(system);
+            problems.extend(
+                self.fleet
+                    .lost_entries_problem(&self.fleet.here, Some(own_list)),
+            );
+        }
+        for damaged in self.host_state.damaged_files(system) {
+            if !damaged.is_problem_of_domu() {
+                problems.push(damaged.problem);
+            }
+        }
+        for error in settings::errors(system) {
+            problems.push(HostProblem::new(error, None));
+        }
+        let is_listed = |domu: &DomuName| self.listed.contains(domu);
+        for domu in login_sessions::domus_in_login_session(system, &self.host_state, is_listed) {
+            problems.push(HostProblem::of_login_session(&domu));
+        }
+        problems
+    }
+}

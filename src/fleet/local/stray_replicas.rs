@@ -1,0 +1,146 @@
+//! Finds the problems of *stray* replicas: those on this host that belong to no listed domU, and
+//! so are in no snapshot. Mostly this host is only a standby for their domUs.
+
+use super::LocalStatus;
+use crate::core::drbd::{Replica, Role};
+use crate::core::fleet::links;
+use crate::core::migration::split_brain::{self, ResourceProblem};
+use crate::core::names::{DomuName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::storage::shared::SharedSplitBrain;
+use crate::host::observe::inspect::HostState;
+use crate::system::System;
+use std::collections::{BTreeMap, HashSet};
+
+impl LocalStatus {
+    /// The problems of the stray replicas that are StandAlone, and of those that are still Primary
+    /// although their domU has gone.
+    pub(crate) fn stray_replica_problems(&self, system: &dyn System) -> Vec<ResourceProblem> {
+        let stray = self.stray_replicas();
+        let mut problems = self.standalone_problems(system, &stray);
+        problems.extend(self.unused_primary_problems(system, &stray));
+        problems
+    }
+
+    /// The problems of those `stray` replicas that are StandAlone, as after a split brain. A
+    /// shared resource gets other advice than that of one domU, because each host may have the
+    /// newest data of some of its guests.
+    fn standalone_problems(&self, system: &dyn System, stray: &[&Replica]) -> Vec<ResourceProblem> {
+        let HostState { host, drbd, .. } = &self.host_state;
+        let standalone = stray
+            .iter()
+            .copied()
+            .filter(|replica| replica.is_standalone());
+        let owned_by_domus = owners(system, &self.host_state, standalone.clone());
+        let mut found = Vec::new();
+        for resource in
+            standalone.filter_map(|replica| drbd.replica_with_options(system, &replica.resource))
+        {
+            let name = &resource.replica.resource;
+            // A resource that allows two Primaries and that no domU owns may be shared, even if no
+            // volume on it is active here.
+            let has_owner = owned_by_domus.iter().any(|(owned, _)| owned == name);
+            let may_be_shared = resource.configured.options.two_primaries && !has_owner;
+            if may_be_shared || self.host_state.has_guest_on_top(system, name) {
+                found.extend(self.shared_split_brain_problem(system, &resource));
+            } else {
+                found.extend(split_brain::standalone_replica_problem(&resource, host));
+            }
+        }
+        found
+    }
+
+    /// The split brain of a shared resource, as far as this host alone shows it. `None` if the
+    /// sides may well join again.
+    fn shared_split_brain_problem(
+        &self,
+        system: &dyn System,
+        resource: &ResourceSnapshot,
+    ) -> Option<ResourceProblem> {
+        let name = &resource.replica.resource;
+        // The advice must spare the guests that run on the resource here.
+        let guests = self
+            .host_state
+            .guests_while_disconnected(system, |other| other == name);
+        let mut split = SharedSplitBrain::new(name);
+        split.add_host(
+            &self.host_state.host,
+            &resource.replica,
+            Some(&resource.configured),
+            guests.get(name).map(Vec::as_slice),
+        );
+        split.into_split_brain().map(ResourceProblem::from)
+    }
+
+    /// The problems of those `stray` replicas that are Primary, unless a process is working on
+    /// their domU.
+    fn unused_primary_problems(
+        &self,
+        system: &dyn System,
+        stray: &[&Replica],
+    ) -> Vec<ResourceProblem> {
+        let drbd = &self.host_state.drbd;
+        let mut found = Vec::new();
+        let primary = stray
+            .iter()
+            .copied()
+            .filter(|replica| replica.role == Role::Primary);
+        let busy: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
+        for (name, domu) in owners(system, &self.host_state, primary) {
+            if !busy.contains(&domu) {
+                found.push(split_brain::unused_primary_problem(
+                    &name,
+                    &domu,
+                    drbd.configured_resource(&name),
+                ));
+            }
+        }
+        found
+    }
+
+    /// The hosts to which DRBD is trying to connect a stray replica, each with those resources.
+    /// Most of their domUs run on that host.
+    pub(crate) fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
+        let mut hosts: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
+        for replica in self.stray_replicas() {
+            for link in links(
+                replica,
+                self.host_state.drbd.configured_resource(&replica.resource),
+            ) {
+                if link.is_trying_to_connect() {
+                    let resources = hosts.entry(link.display_name()).or_default();
+                    resources.push(&replica.resource);
+                }
+            }
+        }
+        hosts
+    }
+
+    fn stray_replicas(&self) -> Vec<&Replica> {
+        let snapshots = &self.fleet.here.snapshots;
+        let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
+        let listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
+        self.host_state
+            .drbd
+            .replicas
+            .iter()
+            .filter(|replica| !listed.contains(&replica.resource))
+            .collect()
+    }
+}
+
+/// Pairs the resources of these replicas with the domUs whose configs have them as their own.
+/// Reading the configs takes time, so without any replica they are not read.
+pub(super) fn owners<'a>(
+    system: &dyn System,
+    host_state: &HostState,
+    replicas: impl Iterator<Item = &'a Replica>,
+) -> Vec<(ResourceName, DomuName)> {
+    let names: HashSet<&ResourceName> = replicas.map(|replica| &replica.resource).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let mut owners = host_state.resource_owners(system);
+    owners.retain(|(name, _)| names.contains(name));
+    owners
+}

@@ -1,0 +1,45 @@
+//! Finds the logical volumes on a resource that no config or domain here uses. A failover warns of
+//! them, because it cannot start the domUs that they may belong to.
+
+use crate::core::names::ResourceName;
+use crate::host::observe::block_layers;
+use crate::host::observe::inspect::HostState;
+use crate::system::System;
+use std::collections::HashSet;
+
+impl HostState {
+    /// The names of the logical volumes that are active on this resource, and that no config or
+    /// domain here refers to.
+    pub(crate) fn unreferenced_logical_volumes(
+        &self,
+        system: &dyn System,
+        resource: &ResourceName,
+    ) -> Vec<String> {
+        let referenced = self.referenced_extents(system);
+        let Some(configured) = self.drbd.configured_resource(resource) else {
+            return Vec::new();
+        };
+        let mut unreferenced = Vec::new();
+        for drbd_volume in &configured.volumes {
+            // The extent of a logical volume is named by its uuid.
+            for (uuid, name) in block_layers::logical_volumes_on(system, drbd_volume.minor) {
+                if !referenced.contains(&uuid) {
+                    unreferenced.push(name);
+                }
+            }
+        }
+        unreferenced
+    }
+
+    /// The names of the extents that the disks of all configs and domains here take up, and of the
+    /// extents that contain those.
+    fn referenced_extents(&self, system: &dyn System) -> HashSet<String> {
+        let mut names = HashSet::new();
+        for device in self.layers_of_all_disks(system) {
+            let extent = device.extent(&self.drbd.conf.resources);
+            names.insert(extent.name);
+            names.extend(extent.within);
+        }
+        names
+    }
+}
