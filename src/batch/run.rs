@@ -29,7 +29,8 @@ pub(super) struct BatchRun<'a> {
     pub evacuated: EvacuatedDomus,
     /// The domU and the target of every migration that was begun in this run.
     pub tried_migrations: BTreeSet<(DomuName, HostName)>,
-    /// The domUs that crashed when they arrived, as pairs of target and domU.
+    /// The targets on which a domU crashed when it arrived, each with that domU. No more domUs are
+    /// sent to those hosts.
     pub crashes: Vec<(HostName, DomuName)>,
     /// The domUs that `--wait` does not try again.
     pub given_up_domus: Vec<DomuName>,
@@ -52,13 +53,14 @@ impl<'a> BatchRun<'a> {
         }
     }
 
-    /// Updates `here` before migrations are begun. A failure may say that nothing was changed.
+    /// Updates `here` before migrations are begun, so its failure does not warn that domUs may have
+    /// moved. It also ends the declaration of a dead host that DRBD has had contact with.
     pub(crate) fn inspect_here(&mut self) -> Result<(), Failure> {
         self.here = session::host_state(self.context)?.prefetch_for_many_domus(self.context.system);
         Ok(())
     }
 
-    /// Updates `here` after migrations were begun. A failure says that domUs may have moved.
+    /// Updates `here` after migrations were begun. Its failure says that domUs may have moved.
     pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;

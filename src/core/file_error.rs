@@ -8,6 +8,12 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// How many characters [`quoted`] keeps.
+const MAX_QUOTED_CHARS: usize = 60;
+
+/// How many characters of a long line are shown.
+const MAX_SHOWN_CHARS: usize = 110;
+
 /// An error at one place of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
@@ -54,7 +60,8 @@ impl Fault {
 
     /// Like [`Fault::render`], with the line of the file already found.
     fn render_with(&self, path: &str, line: Option<&[u8]>) -> Message {
-        // Editors jump to a place that is on one line with its message.
+        // `Message::command` keeps a line from being wrapped. Editors jump to a place only if it is
+        // on one line with its message, and the mark has to stay under the text that it points to.
         let mut out = Message::command(format!("{}:", printable(path)));
         out += self.message();
         let Some(line) = line.filter(|line| !line.trim_ascii().is_empty()) else {
@@ -125,16 +132,11 @@ pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
     format!("`{short}`")
 }
 
-/// How many characters [`quoted`] keeps.
-const MAX_QUOTED_CHARS: usize = 60;
-
-/// How many characters of a long line are shown.
-const MAX_SHOWN_CHARS: usize = 110;
-
 fn printable_char(c: char) -> char {
     match c {
         '\t' => ' ',
-        // Not control characters, but they change the direction of writing.
+        // Not control characters, but they are invisible, break the line, or change the direction
+        // of writing.
         '\u{200b}'..='\u{200f}'
         | '\u{2028}'..='\u{202e}'
         | '\u{2066}'..='\u{2069}'

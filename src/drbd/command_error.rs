@@ -19,8 +19,9 @@ pub struct DrbdCommandError {
 /// The reasons that decide what is done next. The numbers are the kernel's error numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DrbdFailureKind {
-    /// Another change of state is under way (-18, -19, -23), or DRBD has not told the peer of the
-    /// last one yet: the peer is Primary (-1), or both are (164).
+    /// Another change of state is under way (-18, -19, -23), or the news of the last one has not
+    /// reached both hosts yet. Right after a demotion, DRBD may still refuse to promote because the
+    /// peer is Primary (-1), or to end dual-primary mode because both are (164).
     Transient,
     /// A program has the device open (-12). DRBD 9 names it.
     HeldOpen,

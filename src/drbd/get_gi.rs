@@ -2,6 +2,10 @@
 //!
 //! Two UUIDs of a line are used. The *current* one names the data that the replica has now. The
 //! *bitmap* one names the generation at which a peer was left behind, and is zero if none was.
+//!
+//! * [`uuids`] and [`uuids_of_each`] ask about one peer, and return the UUIDs of each volume.
+//! * [`generations`] asks about all peers, and sums up each resource in a [`DataGeneration`].
+//! * [`begin_generation`] does not read UUIDs: it makes DRBD create a new current one.
 
 use super::argv::QUERY_TIMEOUT;
 use super::{DrbdError, not_understood, run_query, stdout_if_ok};
@@ -14,7 +18,8 @@ use std::collections::BTreeMap;
 /// DRBD 8.4 prints seven flags after the UUIDs, and DRBD 9 more.
 const FEWEST_FLAGS: usize = 7;
 
-/// The index of the field in which DRBD 9 prints the flag `MDF_PEER_CONNECTED`.
+/// The field in which DRBD 9 prints the flag `MDF_PEER_CONNECTED`, counted from 0 at the first
+/// UUID.
 const PEER_CONNECTED: usize = 11;
 
 /// How many resources are read at the same time.
@@ -103,7 +108,10 @@ fn parse_generation(
     output: Result<Output, CallError>,
 ) -> Result<DataGeneration, DrbdError> {
     let text = stdout_if_ok(call, output?)?;
-    let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume_for_generation).collect();
+    let volumes: Option<Vec<VolumeUuids>> = text
+        .lines()
+        .map(parse_line_ignoring_connected_bitmap)
+        .collect();
     match volumes {
         Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
         _ => Err(not_understood(&call.to_string(), text.trim())),
@@ -112,7 +120,7 @@ fn parse_generation(
 
 /// Reads a line, and clears the bitmap UUID if the peer is connected. It can be set even then:
 /// after a cut between two Primaries, a third host has the newer generation in that field.
-fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
+fn parse_line_ignoring_connected_bitmap(line: &str) -> Option<VolumeUuids> {
     let mut volume = parse_line(line)?;
     if line.split(':').nth(PEER_CONNECTED) == Some("1") {
         volume.bitmap = 0;
@@ -191,9 +199,14 @@ mod tests {
 
     #[test]
     fn only_an_absent_peer_shows_an_earlier_generation() {
-        assert_eq!(volume_for_generation(OF_9), parse_line(OF_9));
+        assert_eq!(parse_line_ignoring_connected_bitmap(OF_9), parse_line(OF_9));
         let connected = OF_9.replace(":0:1:1:0:1", ":1:0:1:0:1");
-        assert_eq!(volume_for_generation(&connected).unwrap().bitmap, 0);
+        assert_eq!(
+            parse_line_ignoring_connected_bitmap(&connected)
+                .unwrap()
+                .bitmap,
+            0
+        );
     }
 
     #[test]

@@ -38,6 +38,8 @@ pub(crate) fn emit_refusal(
     emit_plan_event(context, vec![], vec![describe_refused(domu, objections)]);
 }
 
+/// Emits the same event as for several domUs. What only their planner finds stays empty: the domUs
+/// that it skips, the other domains that stay behind, and the hosts that it has passed over.
 fn emit_plan_event(context: Context<'_>, moves: Vec<PlannedMove>, refused: Vec<RefusedDomu>) {
     if let Some(events) = context.events {
         events(&Event::Plan {

@@ -10,6 +10,7 @@
 //! * `evacuation`: all domUs together, as `migrate ALL` would plan them.
 //! * `fleet`: what [`crate::core::fleet`] finds beyond that, and what the death of a host would
 //!   leave down.
+//! * `settings`: wrong settings in `/etc/default`. [`findings`] does not include these.
 
 pub(crate) mod disks;
 pub(crate) mod domus;
@@ -65,7 +66,7 @@ pub(crate) struct Finding {
 pub(crate) struct HostFacts<'a> {
     pub here: &'a Inventory,
     pub key: Key,
-    /// The faults in the table entries of the domUs that are checked.
+    /// The errors in the table entries of the domUs that are checked.
     pub table_faults: Vec<Fault>,
     /// Every domU that Xen or a config file here has.
     pub known_domu_names: Vec<DomuName>,
@@ -91,9 +92,10 @@ pub(crate) struct HostFacts<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckedDomu {
     pub domu: DomuName,
-    /// The hosts that it migrates to: those of its entry, and its home if it is visiting.
+    /// The hosts that it is checked against: those of its entry, and its home if it is visiting.
     pub partners: Vec<HostName>,
-    /// The hosts among which `migrate` would choose, also for a domU without an entry.
+    /// The hosts among which `migrate` would choose now, also for a domU without an entry. The
+    /// check of the evacuation plans with these.
     pub route: Vec<HostName>,
     /// The domU's entry has its own transport (`xl -s`).
     pub has_custom_transport: bool,
@@ -118,7 +120,8 @@ pub(crate) enum KeyState {
     HasPassphrase,
     /// The key belongs to another user than root.
     NotOwnedByRoot,
-    /// The permission bits. If they give other users access, the key may also have a passphrase.
+    /// The permission bits, of a good key or of one that other users have access to. The latter is
+    /// reported first, so such a key was not tested for a passphrase.
     Mode(u32),
 }
 
@@ -254,7 +257,7 @@ impl HostFacts<'_> {
         Some((inventory, inventory.health.as_deref()?))
     }
 
-    /// Every host that answered, this one first.
+    /// Every host whose inventory has the facts for `check`, this one first.
     fn answered_hosts(&self) -> Vec<(&Inventory, &Health)> {
         let own = self
             .here

@@ -19,7 +19,7 @@ use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.
 pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
-    // `may_begin_migration` has its own rule for the lock.
+    // For the beginning of a migration, `may_begin_migration` looks at the lock instead.
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
     }
@@ -28,25 +28,26 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
     let is_permitted = match action {
         Action::ExpectIncoming {
-            resources_to_restore: dual_primary_resources,
+            resources_to_restore,
             ..
-        } => may_begin_migration(here, dual_primary_resources, peer),
+        } => may_begin_migration(here, resources_to_restore, peer),
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
-            is_incoming && is_migrated_disk(here, name, peer)
+            is_incoming && is_in_migration_with(here, name, peer)
         }
         Action::Promote(name) => match here.replica(name) {
             // `may_promote` gives its own reason for a refusal.
-            Some(resource) if is_incoming && is_migrated_disk(here, name, peer) => {
+            Some(resource) if is_incoming && is_in_migration_with(here, name, peer) => {
                 return may_promote(resource, here.major_version);
             }
             _ => false,
         },
-        // No domain here may still use the disk.
+        // No domain here may still use the disk. One that is being destroyed does not count.
         Action::Demote(name) => {
-            is_migrated_disk(here, name, peer)
+            is_in_migration_with(here, name, peer)
                 && here.domains.iter().all(|domain| domain.domain.state.dying)
         }
-        // These two clean up after a migration. A third host took no part in it, so has no entry.
+        // These two clean up after a migration. They are also permitted on a third host, which took
+        // no part in it and so has no entry.
         Action::RestoreOptions(name) => {
             is_stranded_third_replica(here, name, peer) || may_end_dual_primary(here, name, peer)
         }
@@ -56,7 +57,8 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }
         // The next three repair a resource that the peer has too, and need no entry.
         //
-        // A connect may start a resync, so this replica must be fit to be its source or its target.
+        // A connect may start a resync. So this replica must have complete data to be its source,
+        // or no changes of its own to lose as its target.
         Action::ConnectTo(name, host) => {
             resource_with_peer(here, name, peer).is_some_and(|resource| {
                 reconnect::can_be_sync_source(resource)
@@ -65,9 +67,11 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }
         Action::TakeDataOf(name, host) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
-        // This repairs a `drbd::mismatch`, and those only arise with three or more disks.
+        // This repairs a `drbd::mismatch`, and those only arise with three or more disks. The
+        // action itself checks the states of the two disks, right before it begins the resync.
         Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
+        // The rest is for the incoming domain, and for the end of the migration.
         Action::StopReceiver => has_entry,
         // If there is no incoming domain, it has been destroyed already, which is fine.
         Action::Destroy {
@@ -116,7 +120,7 @@ fn entry_with_peer<'a>(here: &'a DomuSnapshot, peer: &HostName) -> Option<&'a St
 
 /// Whether there is an entry with that peer, and the resource belongs to its migration: the domU
 /// has it, or the entry names it.
-fn is_migrated_disk(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+fn is_in_migration_with(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let mut disks = here.disks.iter();
     let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
     entry_with_peer(here, peer)
@@ -127,7 +131,7 @@ fn is_migrated_disk(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -
 fn may_end_dual_primary(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let has_two_primaries =
         |resource: &ResourceSnapshot| is_primary(resource) && resource.replica.peer_is_primary();
-    is_migrated_disk(here, name, peer)
+    is_in_migration_with(here, name, peer)
         && here
             .replica(name)
             .is_some_and(|resource| !has_two_primaries(resource))
@@ -138,7 +142,7 @@ fn may_end_entry(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The entry of a visit may end if the domU is not here. That happens when its home has started
     // it again, while this host was down or after it was forwarded.
     let entry = here.state_entry.as_ref();
-    if entry.is_some_and(|entry| is_guest_of(entry, peer)) {
+    if entry.is_some_and(|entry| is_visit_from(entry, peer)) {
         return here.domains.is_empty();
     }
     // The entry of a migration stays while there is an incoming domain: without the entry, the peer
@@ -174,15 +178,18 @@ fn is_primary(resource: &ResourceSnapshot) -> bool {
     resource.replica.role == Role::Primary
 }
 
-/// Whether this host is a third replica that a migration has left StandAlone. DRBD passes the
-/// options of a migration on to every replica. If a host of the migration boots with those of
-/// drbd.conf, a replica that took no part in it is left StandAlone.
+/// Whether this host is a third replica that a migration has left StandAlone.
+///
+/// Say that a domU migrates from alpha to beta. DRBD passes `allow-two-primaries` on to gamma,
+/// which has a third replica. If alpha now reboots, it comes back with the options of drbd.conf.
+/// Those no longer match gamma's, so gamma is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     let takes_part = !here.domains.is_empty() || entry.is_some_and(StateEntry::is_unfinished);
     !takes_part
         && here.replica(name).is_some_and(|resource| {
             let links = resource.links();
+            // With only one peer, this host cannot be the third.
             let is_idle_third = !is_primary(resource) && resource.replica.peers.len() > 1;
             let is_linked_to_asker = links.iter().any(|link| link.is_to_partner(peer));
             is_idle_third && is_linked_to_asker && links.iter().any(DrbdLink::is_standalone)
@@ -199,41 +206,57 @@ fn is_paused_after_receive(here: &DomuSnapshot, name_kind: DomainNameKind, id: u
 
 /// Whether a migration from that peer may begin. `resources`: those whose options it changes here.
 fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &HostName) -> bool {
-    let entry = here.state_entry.as_ref();
-    // A resource is already Primary if the same request was done before and its answer was lost.
-    // Otherwise another domU uses it.
-    let is_free = |name: &ResourceName| {
-        entry.is_some_and(|entry| entry.resources_to_restore.contains(name))
-            || !here.replica(name).is_some_and(is_primary)
-    };
-    let state_allows_it = match entry {
-        // The domU is being sent from here, or is in a migration with another host.
-        Some(entry) if entry.state == MigrationState::Leaving => false,
-        Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => false,
-        // The domU is expected back from this peer. The lock is no obstacle then, because `reverse`
-        // on this host holds it while it waits for the peer.
-        Some(entry) if entry.state == MigrationState::Returning => true,
-        _ => here.locked_by.is_none(),
-    };
     here.domains.is_empty()
-        && resources.iter().all(is_free)
-        && state_allows_it
-        && !is_on_other_host(here, peer)
+        && !resources
+            .iter()
+            .any(|name| is_used_by_other_domu(here, name))
+        && !is_busy_otherwise(here, peer)
+        && !seems_to_be_on_other_host(here, peer)
 }
 
-/// Whether the domU seems to be on another host than `peer`, which offers to send it: the state
-/// file names another host, and DRBD does not show that `peer` is Primary.
-///
-/// DRBD can overrule the state file, because the domU may have been forwarded to `peer`. That takes
-/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. The result is false if this
-/// cannot be checked: if the entry has an address instead of a name, or the domU has no resource
-/// here.
-fn is_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
+/// Whether the resource is Primary here, for another reason than a migration of this domU. If the
+/// domU's entry names it, the peer only repeats a request whose answer was lost.
+fn is_used_by_other_domu(here: &DomuSnapshot, name: &ResourceName) -> bool {
+    let entry = here.state_entry.as_ref();
+    let is_named_by_entry = entry.is_some_and(|entry| entry.resources_to_restore.contains(name));
+    here.replica(name).is_some_and(is_primary) && !is_named_by_entry
+}
+
+/// Whether another migration or another command keeps this host from receiving the domU from
+/// `peer`.
+fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
+    match &here.state_entry {
+        // The domU is being sent from here, or is in a migration with another host.
+        Some(entry) if entry.state == MigrationState::Leaving => true,
+        Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => true,
+        // The domU is expected back from this peer. The lock is no obstacle then, because `reverse`
+        // on this host holds it while it waits for the peer.
+        Some(entry) if entry.state == MigrationState::Returning => false,
+        // Nobody here has asked for the domU, so any holder of its lock is in the way.
+        _ => here.locked_by.is_some(),
+    }
+}
+
+/// Whether the domU seems to be on another host than `peer`, which offers to send it.
+fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let Some(went_to) = here.migrated_to() else {
+        return false;
+    };
+    if went_to.same_host(peer) {
+        return false;
+    }
+    // This cannot be checked if the state file has an address, which may well be that of the peer,
+    // or if the domU has no resource here.
+    if went_to.is_address() || here.replicas.is_empty() {
+        return false;
+    }
+    // The state file names another host, but that may have forwarded the domU to `peer`. DRBD then
+    // shows `peer` as Primary. Forwarding takes three replicas, and so DRBD 9, which names its
+    // connections.
     let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
-    here.migrated_to().is_some_and(is_other)
-        && !here.replicas.is_empty()
-        && !links.any(|link| link.is_primary() && link.has_connection_name() && link.leads_to(peer))
+    let is_peer_primary =
+        links.any(|link| link.is_primary() && link.has_connection_name() && link.leads_to(peer));
+    !is_peer_primary
 }
 
 /// Fails if another command holds the domU's lock here. A `failover` or a start may have promoted
@@ -251,7 +274,7 @@ pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
 }
 
 /// Whether the domU is visiting from that host, or has its home there and was forwarded from here.
-fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
+fn is_visit_from(entry: &StateEntry, host: &HostName) -> bool {
     let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
     entry.is_visiting_from(host) || (entry.state == MigrationState::Passed && is_home)
 }

@@ -1,4 +1,4 @@
-//! Decides whether `failover ALL` starts a domU that is down, and that no living host claims.
+//! Decides whether `failover ALL` starts a domU that is down, and whose host may have died.
 //!
 //! It should start what the dead hosts would have run. The evidence is the last list that each of
 //! them has sent to this standby. A list has a *record* ([`ListedDomu`]) for each domU of its host.
@@ -36,7 +36,8 @@ pub enum SkipReason {
     Unlisted(HostName),
     /// The domU last ran on these disks, which the config here does not have.
     OtherDisks(Vec<ResourceName>),
-    /// The gate refuses it on every host that has its config and disks.
+    /// The gate refuses it on every host that has its config and disks. This reason comes from
+    /// `core::fleet`, and not from the lists.
     Refused(Note),
 }
 
@@ -49,7 +50,8 @@ pub(crate) struct SelectionFacts<'a> {
     /// The resources that only this domU may use.
     pub own_resources: &'a [ResourceName],
     pub lists: &'a ReceivedLists,
-    /// The hosts with its disks that have not answered.
+    /// The *unseen* hosts: those with its disks from which there is no answer. Only their lists
+    /// count.
     pub absent_hosts: &'a [HostName],
 }
 
@@ -60,19 +62,11 @@ struct RecordInList<'a> {
     record: &'a ListedDomu,
 }
 
-/// Decides from the lists of the absent hosts whether `failover ALL` starts the domU.
+/// Decides from the lists of the unseen hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut lists: Vec<(&HostName, &DomuList)> = facts.lists.iter().collect();
     lists.retain(|(host, _)| has_host(facts.absent_hosts, host));
-    let mut records = Vec::new();
-    for &(host, list) in &lists {
-        if let Some(record) = list.current_record(facts.domu) {
-            records.push(RecordInList { host, list, record });
-        }
-    }
-    // The record that decides comes first. One by which the domU should run is preferred. After
-    // that, a host that has run the domU for its home is preferred to the home, which knows less.
-    records.sort_by_key(|found| (!found.record.should_run, is_from_home(found.record)));
+    let records = ranked_records(&lists, facts.domu);
     let Some(deciding) = records.first() else {
         return select_without_record(facts, &lists);
     };
@@ -100,12 +94,34 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     }
 }
 
+/// The domU's current records in these lists, with the one that decides first.
+///
+/// A record by which the domU should run comes before one by which it should not. Among equals, the
+/// home comes last, because a host that has run the domU in its place knows more.
+fn ranked_records<'a>(
+    lists: &[(&'a HostName, &'a DomuList)],
+    domu: &DomuName,
+) -> Vec<RecordInList<'a>> {
+    let mut records = Vec::new();
+    for &(host, list) in lists {
+        if let Some(record) = list.current_record(domu) {
+            records.push(RecordInList { host, list, record });
+        }
+    }
+    records.sort_by_key(|found| {
+        let should_stay_down = !found.record.should_run;
+        // `false` sorts before `true`.
+        (should_stay_down, is_from_home(found.record))
+    });
+    records
+}
+
 /// Whether the record is from the domU's home. Only that host has an entry for it in its table.
 fn is_from_home(record: &ListedDomu) -> bool {
     record.entry.is_some()
 }
 
-/// Decides for a domU that has no current record in `lists`, those of the absent hosts.
+/// Decides for a domU that has no current record in `lists`, those of the unseen hosts.
 fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuList)]) -> Selection {
     // Its disks may belong to another domU of those hosts.
     for (other, record) in lists.iter().flat_map(|(_, list)| list.current_records()) {
@@ -115,7 +131,7 @@ fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuLi
         }
     }
     // A host without a list may have run it.
-    let has_list = |absent: &HostName| lists.iter().any(|(host, _)| host.same_host(absent));
+    let has_list = |unseen: &HostName| lists.iter().any(|(host, _)| host.same_host(unseen));
     if !facts.absent_hosts.iter().all(has_list) {
         return Selection::DecideByLocalConfig;
     }
@@ -135,11 +151,16 @@ fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuLi
     }
 }
 
-/// The disks that the domU last used by `record`, and that a config with these `resources` lacks.
+/// The disks that the domU last used by `record`, and that it must not be started without.
+/// `resources` are those of the config here.
 ///
-/// A disk that was only attached by hand does not count, because the domU's home would boot it
-/// without that disk too. But if the config has a disk that was not in use, that one may have been
-/// replaced by a missing one, so then every missing disk counts.
+/// Say that web last ran on r0 and r1, and the config here lacks r1:
+///
+/// * If the config on the record's host had r1, the one here is out of date, and r1 counts.
+/// * If not, r1 may just have been attached by hand. The home would boot web without it too, so it
+///   does not count.
+/// * But if the config here also has r2, which was not in use, r1 may have replaced r2. Then r1
+///   counts in any case.
 pub(crate) fn missing_disks(record: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
     let has_unused_disk = resources
         .iter()
@@ -154,9 +175,11 @@ pub(crate) fn missing_disks(record: &ListedDomu, resources: &[ResourceName]) -> 
     missing
 }
 
-/// The key that sorts domUs into the order of their starts: whether the domU comes late because it
-/// does not start at boot, and then the name of its config file. The record of its home is
-/// preferred. Without any record, `local_file` is used, the name of the config file here.
+/// The key that sorts domUs into the order of their starts: first those that start at boot, and
+/// within each group by the name of the config file.
+///
+/// Both are taken from the record of the domU's home, or else from that of another host. Without
+/// any record the domU is in the first group, with `local_file`, the name of its config file here.
 pub(crate) fn start_order<'a>(
     lists: &'a ReceivedLists,
     domu: &DomuName,

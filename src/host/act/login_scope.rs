@@ -48,7 +48,7 @@ pub(crate) fn move_domu_out_of_login_session(
 
 /// Moves processes to a scope of their own. A failure is only logged: the domU runs all the same.
 fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
-    let failure = match system.run(&start_scope(pids, description)) {
+    let failure = match system.run(&new_scope_call(pids, description)) {
         Ok(output) if output.is_success() => None,
         Ok(output) => Some(output.stderr.trim().to_string()),
         Err(why) => Some(why.to_string()),
@@ -58,6 +58,7 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
         system.log(&format!("process {pids} stays in its login session: {why}"));
         return;
     }
+    // One job moves all of the processes, so it is enough to watch the first.
     let until = system.clock() + MOVING_TIME;
     while is_in_login_session(system, &pids[0].to_string()) && system.clock() < until {
         system.sleep_uninterrupted(Duration::from_millis(10));
@@ -67,7 +68,7 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
 /// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that
 /// is running already, and if it failed, `xl` would not run at all. So `busctl` calls
 /// `StartTransientUnit(name, mode, properties, further units)`.
-fn start_scope(pids: &[u32], description: &str) -> Call {
+fn new_scope_call(pids: &[u32], description: &str) -> Call {
     let mut words: Vec<String> = [
         "call",
         "org.freedesktop.systemd1",
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn the_scope_is_stopped_after_the_evacuation() {
-        let call = start_scope(&[71, 72], "domU web").to_string();
+        let call = new_scope_call(&[71, 72], "domU web").to_string();
         assert!(call.ends_with(
             "xen-drbd-domu-71.scope fail 3 Description s 'domU web' PIDs au 2 71 72 \
              Before as 4 xen-drbd-evacuate.service xen-drbd-auto.service xendomains.service \

@@ -75,7 +75,9 @@ fn add_all(settings: &mut Settings, path: &str, value: &Value) {
                 if IGNORED_KEYS.contains(&name.as_str()) {
                     continue;
                 }
-                // These members only group others in libxl. Their names stay out of the keys.
+                // These members only group others in libxl, so their names stay out of the keys:
+                // `c_info` and `b_info` hold what it takes to create and to build a domain, and `u`
+                // or `type.hvm` and the like what applies to one type of guest.
                 let is_group = ["c_info", "b_info", "u"].contains(&name.as_str());
                 if is_group || name.starts_with("type.") {
                     add_all(settings, path, member);
@@ -149,6 +151,7 @@ pub(crate) fn of_xm(text: &str) -> Settings {
     settings
 }
 
+/// Splits `NAME = VALUE`. An indented line does not count, because it continues a list or a block.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once('=')?;
     let name = name.trim_end();

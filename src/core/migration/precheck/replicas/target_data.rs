@@ -1,0 +1,141 @@
+//! Checks that the target of a migration has a working disk, with the same data as the source.
+//!
+//! DRBD can show two disks as connected and UpToDate although one has missed writes. That shows in
+//! their data generations, and in the blocks that a host has marked as out of sync
+//! ([`ReplicaMismatch`]). If the source's disk is *lost*, which means failed or detached, its marks
+//! are lost too. The caller then asks the hosts of [`thirds_to_ask`], and passes their answers to
+//! [`objections_of_thirds`].
+
+use super::DiskProblem;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
+use crate::core::drbd::verify;
+use crate::core::migration::precheck::{Check, Objection};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::msg;
+
+/// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
+/// and so depend on that host.
+pub(crate) fn failed_disk_problem(
+    on_source: &ResourceSnapshot,
+    to: &HostName,
+) -> Option<DiskProblem> {
+    let name = &on_source.replica.resource;
+    let mut volumes = on_source.peer_towards(to)?.volumes.iter();
+    // A `client` is a peer that has no disk on purpose.
+    let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
+    let what = msg!(
+        "the disk of {} on {} has failed or is detached ({})",
+        name,
+        to,
+        lost.disk
+    );
+    Some((what, Advice::replace_disk(name).on(to)))
+}
+
+/// The problem of a target whose disk may not have the same data as that of the source.
+pub(super) fn mismatch_problem(
+    source: &DomuSnapshot,
+    target: Option<&DomuSnapshot>,
+    on_source: &ResourceSnapshot,
+    to: &HostName,
+) -> Option<DiskProblem> {
+    let name = &on_source.replica.resource;
+    // Comparing the generations and marks of both hosts also tells the cause, so that comes first.
+    match target.and_then(|target| mismatch_of(name, source, target)) {
+        // The marks are left over from a cancelled resync, and the data is the same.
+        Some(mismatch) if mismatch.is_harmless() => None,
+        Some(mismatch) => Some((mismatch.message(), mismatch.advice(&source.domu))),
+        // The comparison has found nothing or was not possible. The source's marks are a problem
+        // all the same.
+        None => differing_blocks_problem(source, on_source, to),
+    }
+}
+
+/// The problem of blocks that the source has marked as out of sync with the target. After the
+/// migration the guest would read other data than before.
+pub(crate) fn differing_blocks_problem(
+    source: &DomuSnapshot,
+    on_source: &ResourceSnapshot,
+    to: &HostName,
+) -> Option<DiskProblem> {
+    // If drbd.conf does not name the target, any peer may be it.
+    let target = on_source.configured.peer_on(to);
+    on_source
+        .replica
+        .peers
+        .iter()
+        .filter(|peer| target.is_none_or(|target| target.matches_kernel_peer(peer)))
+        .find_map(|peer| verify::report_differing_blocks(source, on_source, peer))
+}
+
+/// The third hosts to ask whether the target has every write, each with the resource in question.
+/// They are needed if the source has lost its disk, and with it the bitmap of missed writes. Only a
+/// host whose own disk is UpToDate can tell.
+pub(crate) fn thirds_to_ask<'a>(
+    source: &'a DomuSnapshot,
+    to: &HostName,
+) -> Vec<(&'a ResourceName, HostName)> {
+    let mut found = Vec::new();
+    for resource in &source.replicas {
+        if !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
+            continue;
+        }
+        for link in resource.links_to_thirds(to) {
+            if let Some(host) = link.host()
+                && link.is_up_to_date()
+            {
+                found.push((&resource.replica.resource, host.clone()));
+            }
+        }
+    }
+    found
+}
+
+/// Checks the target against the hosts of [`thirds_to_ask`]. `answers`: their snapshots.
+pub(crate) fn objections_of_thirds(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    answers: &[DomuSnapshot],
+) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for (name, host) in thirds_to_ask(source, &target.host) {
+        let Some(third) = answers.iter().find(|third| third.host.same_host(&host)) else {
+            let what = msg!(
+                "only {} knows whether {} has every write to {}, and it does not answer",
+                host,
+                target.host,
+                name
+            );
+            let see = OwnCommand::Ping(host.as_str()).as_see();
+            objections.push(Objection::new(Check::Drbd, what, see));
+            continue;
+        };
+        // Writes that the third host has missed do not matter: only the target needs all of them.
+        if let Some(mismatch) = mismatch_of(name, third, target)
+            && !mismatch.is_harmless()
+            && !mismatch.has_missed_writes_on(&third.host)
+        {
+            objections.push(Objection::new(
+                Check::Drbd,
+                mismatch.message(),
+                mismatch.advice(&source.domu),
+            ));
+        }
+    }
+    objections
+}
+
+/// How the replicas of a resource on two hosts disagree, if both have it and they do.
+fn mismatch_of<'a>(
+    name: &ResourceName,
+    one: &'a DomuSnapshot,
+    other: &'a DomuSnapshot,
+) -> Option<ReplicaMismatch<'a>> {
+    ReplicaMismatch::between(
+        HostReplica::of(&one.host, one.replica(name)?),
+        HostReplica::of(&other.host, other.replica(name)?),
+    )
+}

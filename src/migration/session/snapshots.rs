@@ -1,0 +1,210 @@
+//! How a [`Session`] inspects its domU, on this host and on the peer.
+//!
+//! Inspecting this host takes two steps: reading the [`HostState`], and making the domU's snapshot
+//! from it. A caller that has just read the state itself needs only the second.
+//!
+//! | | both steps | only the second |
+//! | --- | --- | --- |
+//! | with disks and config | [`Session::inspect_here`] | [`Session::snapshot_from`] |
+//! | without, and quicker | [`Session::inspect_domains`] | [`Session::domains_snapshot_from`] |
+
+use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
+use crate::core::advice::Advice;
+use crate::core::exit::{Exit, Failure};
+use crate::core::migration::by_hand::recover_afterwards;
+use crate::core::migration::split_brain::{is_connected, is_standalone};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::host::observe::inspect::{
+    self, HostState, HostStateCache, InspectError, SnapshotPurpose,
+};
+use crate::host::peers::signs_of_life;
+use crate::msg;
+use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::system::System;
+use std::time::Duration;
+
+/// The `ConnectTimeout` that `peer/ssh.rs` gives to ssh. Here it only serves to say how long a wait
+/// may take.
+const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl<'a> Session<'a> {
+    /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
+    pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.read_host_state(HostStateCache::inspect)?;
+        self.snapshot_from(&host_state)
+    }
+
+    /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
+    pub(crate) fn inspect_domains(&mut self) -> Result<DomuSnapshot, Failure> {
+        let host_state = self.read_host_state(HostStateCache::inspect_domains)?;
+        Ok(self.domains_snapshot_from(&host_state))
+    }
+
+    /// Reads the state of this host. If the session has a cache from an earlier inspection,
+    /// `read_with_cache` reads only the rest.
+    fn read_host_state(
+        &mut self,
+        read_with_cache: fn(HostStateCache, &dyn System) -> Result<HostState, InspectError>,
+    ) -> Result<HostState, Failure> {
+        let (system, toolstack) = (self.context.system, self.context.toolstack);
+        let host_state = match self.known_host.take() {
+            Some(cache) => read_with_cache(cache, system),
+            None => inspect::host_state(system, toolstack),
+        };
+        host_state.map_err(|error| self.inspection_failure(error))
+    }
+
+    /// Makes the domU's snapshot from a state of this host that has just been read, and remembers
+    /// what the later inspections and steps can use.
+    pub(crate) fn snapshot_from(
+        &mut self,
+        host_state: &HostState,
+    ) -> Result<DomuSnapshot, Failure> {
+        let system = self.context.system;
+        let here = host_state.snapshot(
+            system,
+            &self.domu,
+            &self.resources,
+            SnapshotPurpose::Sending,
+        );
+        self.known_host = Some(host_state.to_cache_with_drbd_conf());
+        self.drbd = Some(host_state.drbd.clone());
+        let here = here.map_err(|error| self.inspection_failure(error))?;
+        self.replicas.replace(here.replicas.clone());
+        self.include_resources(here.resources());
+        Ok(here)
+    }
+
+    /// Like `snapshot_from`, but without disks, DRBD options and config. So what the session
+    /// remembers of the replicas stays as it was.
+    pub(crate) fn domains_snapshot_from(&mut self, host_state: &HostState) -> DomuSnapshot {
+        self.known_host = Some(host_state.to_cache_with_drbd_conf());
+        host_state.snapshot_of_domains(self.context.system, &self.domu)
+    }
+
+    /// The failure for an inspection of this host. If something may have been changed already, the
+    /// command cannot tell how things stand, and `recover` has to finish later.
+    fn inspection_failure(&self, error: InspectError) -> Failure {
+        if !self.may_have_changed.get() {
+            return error.into();
+        }
+        Failure::new(Exit::Undecided, error.message_after_changes())
+            .with_advice(Advice::Do(msg!("Fix that first.")))
+            .with_advice(recover_afterwards(&self.domu))
+    }
+
+    /// Adds resources that the snapshots of both hosts are to show from now on.
+    pub(crate) fn include_resources<'r>(
+        &mut self,
+        resources: impl IntoIterator<Item = &'r ResourceName>,
+    ) {
+        for resource in resources {
+            if !self.resources.contains(resource) {
+                self.resources.push(resource.clone());
+            }
+        }
+    }
+
+    /// Asks DRBD on this host whether all resources of the domU are connected now. If it cannot
+    /// be asked, none counts as connected. A link that was cut only seconds ago may still count.
+    pub(crate) fn is_replicating(&self) -> bool {
+        let drbd = self.drbd.as_ref();
+        let observed = drbd.and_then(|drbd| drbd.query_replicas(self.context.system).ok());
+        let observed = observed.unwrap_or_default();
+        let mut resources = self.resources.iter();
+        resources.all(|name| {
+            observed
+                .iter()
+                .any(|r| r.resource == *name && r.is_connected())
+        })
+    }
+
+    /// Inspects the domU on the peer. `None` without a migration key.
+    pub(crate) fn inspect_peer(&self) -> Option<Result<DomuSnapshot, PeerError>> {
+        let peer = self.peer.as_ref()?;
+        self.warn_if_drbd_lost_peer(&peer.host);
+        let there = peer.inspect(&self.domu, &self.resources);
+        self.note_reachability(&there);
+        Some(there)
+    }
+
+    /// Inspects the domU on both hosts at the same time.
+    pub(crate) fn inspect_both(&mut self) -> Result<BothSnapshots, Failure> {
+        let (here, there) = self.inspect_here_while(RemoteHost::inspect_while)?;
+        // The peer was asked before the resources here were known, so it has shown only those of
+        // its own config. If one is missing, it is asked again.
+        let lacks_one = |there: &DomuSnapshot| {
+            let mut resources = here.resources();
+            resources.any(|name| there.replica(name).is_none())
+        };
+        let is_partial = matches!(&there, Some(Ok(there)) if lacks_one(there));
+        Ok(if is_partial {
+            (here, self.inspect_peer())
+        } else {
+            (here, there)
+        })
+    }
+
+    /// Inspects the domU on this host while the peer answers a request, to save time.
+    ///
+    /// `request` is a method of [`RemoteHost`] that returns the peer's snapshot: `inspect_while` or
+    /// `finish_migration`. Its last argument is the work to do while it waits for the answer.
+    pub(super) fn inspect_here_while(
+        &mut self,
+        request: impl FnOnce(
+            &RemoteHost<'a>,
+            &DomuName,
+            &[ResourceName],
+            &mut dyn FnMut(),
+        ) -> Result<DomuSnapshot, PeerError>,
+    ) -> Result<BothSnapshots, Failure> {
+        // The peer is taken out for the time of the request, because `inspect_here` borrows all of
+        // `self`.
+        let Some(peer) = self.peer.take() else {
+            return Ok((self.inspect_here()?, None));
+        };
+        let (domu, resources) = (self.domu.clone(), self.resources.clone());
+        let mut here = None;
+        let there = request(&peer, &domu, &resources, &mut || {
+            here = Some(self.inspect_here());
+            self.warn_if_drbd_lost_peer(&peer.host);
+        });
+        self.peer = Some(peer);
+        self.note_reachability(&there);
+        // `here` is only missing if `request` has not called its last argument.
+        let here = here.unwrap_or_else(|| self.inspect_here())?;
+        Ok((here, Some(there)))
+    }
+
+    /// Says, once in a session, that the peer may take time to answer. If DRBD has lost it, ssh may
+    /// get no answer either.
+    fn warn_if_drbd_lost_peer(&self, peer: &HostName) {
+        // A resource that is down or StandAlone does not try to connect, so it tells nothing about
+        // the peer.
+        let is_lost = |resource: &ResourceSnapshot| {
+            resource.replica.is_up()
+                && !is_connected(resource, peer)
+                && !is_standalone(resource, peer)
+        };
+        if self.replicas.borrow().iter().any(is_lost) && !self.has_warned_of_lost_peer.replace(true)
+        {
+            self.context.warn(msg!(
+                "DRBD is not connected to {}. Trying ssh, for up to {} s ...",
+                peer,
+                (DEAD_PEER_LIMIT + SSH_CONNECT_TIMEOUT).as_secs()
+            ));
+        }
+    }
+
+    /// Remembers whether the peer could be reached. If it has answered, that also ends a
+    /// declaration that it is dead.
+    fn note_reachability(&self, there: &Result<DomuSnapshot, PeerError>) {
+        let is_unreachable = |error: &PeerError| matches!(error.fault, PeerFault::Unreachable(_));
+        self.peer_unreachable
+            .set(there.as_ref().is_err_and(is_unreachable));
+        if let Ok(there) = there {
+            signs_of_life::record(self.context.system, &there.host, "it answers");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! How a [`Session`] does the steps of a migration or a recovery, on this host and on the peer.
+
+use super::Session;
+use crate::core::action::{Action, Side, Step};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::host::act::actions::{self, ActionContext};
+use crate::msg;
+
+impl Session<'_> {
+    /// Does the steps in order and stops at the first that fails. Consecutive steps on the peer go
+    /// into one request. Prints each step before it is done.
+    pub(crate) fn execute(&self, peer: &HostName, steps: &[Step]) -> Result<(), Message> {
+        self.may_have_changed.set(true);
+        // A group is one step here, or consecutive steps on the peer.
+        for group in steps.chunk_by(|a, b| a.side == Side::There && b.side == Side::There) {
+            for step in group {
+                self.context.step(step_line(step, &self.us, peer));
+            }
+            // A host only resumes a domain for itself, so that step is a group of its own.
+            if matches!(group[0].action, Action::Resume { .. }) {
+                self.context
+                    .warn(msg!("Resuming {}, which can take a minute ...", self.domu));
+            }
+            match group[0].side {
+                Side::Here => self.act_here(&group[0].action, peer)?,
+                Side::There => self.act_there(group, peer)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {
+        let action_context = ActionContext {
+            domu: self.domu.clone(),
+            peer: peer.clone(),
+            toolstack: self.context.toolstack,
+            drbd: self.drbd.clone(),
+            replicas: self.replicas.borrow().clone(),
+        };
+        actions::perform_action(self.context.system, &action_context, action)
+            .map_err(|error| msg!("{}: {}", action.message(), error))
+    }
+
+    fn act_there(&self, steps: &[Step], host: &HostName) -> Result<(), Message> {
+        let peer = self.peer.as_ref();
+        let peer = peer.ok_or_else(|| msg!("there is no migration key for {}", host))?;
+        let actions: Vec<Action> = steps.iter().map(|step| step.action.clone()).collect();
+        peer.act(&self.domu, &actions)?;
+        for action in &actions {
+            self.note_options_changed_by_peer(action);
+        }
+        Ok(())
+    }
+
+    /// Updates `replicas` after an action on the peer. If the two hosts are connected, DRBD passes
+    /// a change of `allow-two-primaries` on to this one. The next step here takes the options from
+    /// `replicas` without reading them again, so they have to show that change.
+    fn note_options_changed_by_peer(&self, action: &Action) {
+        let (name, allowed) = match action {
+            Action::AllowTwoPrimaries(name) => (name, true),
+            Action::RestoreOptions(name) => (name, false),
+            _ => return,
+        };
+        let mut replicas = self.replicas.borrow_mut();
+        for resource in replicas.iter_mut().filter(|r| r.replica.resource == *name) {
+            // Restoring the options leaves two Primaries allowed if drbd.conf allows them.
+            let allowed_in_drbd_conf = resource.configured.options.two_primaries;
+            if let Some(options) = &mut resource.options
+                && resource.replica.is_connected()
+            {
+                options.two_primaries = allowed || allowed_in_drbd_conf;
+            }
+        }
+    }
+}
+
+/// A step as it is printed: `  dom0-beta: promoting r0`.
+pub(crate) fn step_line(step: &Step, us: &HostName, peer: &HostName) -> Message {
+    let place = match step.side {
+        Side::Here => us,
+        Side::There => peer,
+    };
+    msg!("  {}: {}", place, step.action.message())
+}
