@@ -67,7 +67,8 @@ impl BothHosts<'_> {
     }
 
     /// Whether `cleanup` is still going to try to connect this resource, which is then not suspect
-    /// yet. The conditions follow those of `Cleanup::connect_standalone`.
+    /// yet. The conditions follow those of `Cleanup::connects_for_standalone`, except that the
+    /// cleanup also leaves it to a person if the target has no state entry.
     ///
     /// A resource also goes StandAlone if its options merely differ between the hosts. The attempt
     /// tells the two cases apart: if both hosts have changes, DRBD disconnects again, and the next

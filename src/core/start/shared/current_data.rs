@@ -128,7 +128,7 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note
 }
 
 /// Refuses if the domU writes to a disk that only one host at a time can use, such as a thin
-/// volume, and the resource below it has two Primaries and is StandAlone. [`proof`] is not asked
+/// volume, and the resource below it allows two Primaries and is StandAlone. [`proof`] is not asked
 /// about such a disk, but after a split brain this host may have its old data.
 pub(crate) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
     if facts.cause == StartCause::ColdRollback {
