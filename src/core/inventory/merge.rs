@@ -62,8 +62,7 @@ impl Inventory {
             known.domus.extend(list.domus);
         }
 
-        // These can be in several parts, such as a shared resource. A duplicate does no harm in the
-        // first four, because their items are looked up by name.
+        // These can be in several parts, such as a shared resource.
         self.domains.extend(domains);
         self.replicas.extend(replicas);
         self.configured.extend(configured);
