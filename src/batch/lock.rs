@@ -1,7 +1,7 @@
 //! The lock that lets one process at a time migrate several domUs of this host.
 //!
-//! `shutdown_mark` has its name, because a host counts as shutting down while an evacuation holds
-//! the lock.
+//! The lock's name is defined in `shutdown_mark`, because a host counts as shutting down while an
+//! evacuation holds the lock.
 
 use crate::batch::request::BatchRequest;
 use crate::core::exit::{Exit, Failure};

@@ -10,7 +10,7 @@ use crate::xen::XenInfo;
 use std::path::Path;
 
 /// How many MiB of its unused memory Domain-0 keeps free. xl itself takes no such care: it shrinks
-/// Domain-0 however much of its memory is in use.
+/// Domain-0 down to 128 MiB, however much of its memory is in use.
 const KEEP_FREE_MIB: u64 = 128;
 
 /// The least total size that is left to Domain-0, in MiB.
