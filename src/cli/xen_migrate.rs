@@ -280,7 +280,7 @@ pub struct MigrateFlags {
     /// Slow a busy guest, or cancel, so that the last round takes at most TIME; 0: no limit
     #[arg(long, value_name = "TIME", value_parser = expected::<MaxPause>, conflicts_with = "cold")]
     pub max_pause: Option<MaxPause>,
-    // Set for a migration by Pacemaker. The limit is that of `--max-pause`.
+    // Set for a migration by Pacemaker or at a shutdown. The limit is that of `--max-pause`.
     /// A pause above the limit does not cancel: the domU has to leave
     #[arg(long, hide = true)]
     pub never_cancel: bool,

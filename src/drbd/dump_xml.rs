@@ -69,7 +69,7 @@ pub struct ParsedDrbdConf {
     /// The addresses at which DRBD here connects to other hosts.
     pub addresses: Vec<(HostName, IpAddr)>,
     /// At boot `drbd.service` waits for a peer without limit, which is the default. It is false as
-    /// soon as any part of drbd.conf sets a limit with `wfc-timeout`.
+    /// soon as any part of drbd.conf sets a limit with `wfc-timeout` (drbd.conf(5)).
     pub waits_at_boot: bool,
 }
 

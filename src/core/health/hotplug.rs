@@ -31,7 +31,8 @@ pub(super) fn check_block_drbd(
         return;
     }
     let fix = facts.fix_on(host, OwnCommand::ReplaceBlockDrbd.to_string());
-    // `block_drbd_is_ours` is `None` for an older release, which has no script of its own.
+    // `block_drbd_is_ours` is `None` if the script is missing, and for an older release, which has
+    // no script of its own.
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",

@@ -38,7 +38,7 @@ pub(crate) struct LogicalVolume {
 pub enum MappingFault {
     /// The volume has another size, or lies elsewhere.
     Changed { volume: String },
-    /// No volume in the metadata has both the name and the uuid of the mapping.
+    /// No plain volume in the metadata has both the name and the uuid of the mapping.
     Gone { mapping: String },
     /// Writes would bypass a snapshot that another host has made.
     Snapshot,

@@ -45,7 +45,7 @@ pub(crate) fn take_inventory(
     let mut configs = host_state.all_configs(system).to_vec();
     let filter = ScopeFilter::new(&host_state, &configs, scope);
     configs.retain(|c| filter.has_domu(&c.domu));
-    // The further facts that only `check` asks for.
+    // The further facts that `check` needs.
     let health = if scope.health {
         Some(health::inspect(
             context,

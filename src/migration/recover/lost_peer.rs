@@ -75,7 +75,7 @@ fn reason_to_give_up(
 ) -> Option<PeerLoss> {
     let peer = &entry.host;
     // A retired host will never clean up its side, so any entry with it is ended. But that is left
-    // to the operator's own `recover`, and not done on behalf of another command.
+    // to a full recovery, and not done for a command that only needs a migration ended.
     let is_for_operator = scope == RecoveryScope::Everything;
     if is_for_operator && DomuOnHost::of(here).is_retired(peer) {
         return Some(PeerLoss::Retired);
