@@ -14,7 +14,7 @@ use crate::start::single;
 use crate::system::To;
 
 /// Carries out the verb, and returns the exit code. After a verb that may start domUs, this host's
-/// list of domUs is sent to its standbys.
+/// list of domUs is sent to its standbys, unless the verb has ended with a `Failure`.
 pub(crate) fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> {
     let code = run_verb(context, verb)?;
     if matches!(
@@ -54,6 +54,7 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
         XenDrbdAutoVerb::ForceStart(args) => failover::run(context, args).map(Exit::code),
         XenDrbdAutoVerb::Daemon { start, options } => poll::run(context, start.then_some(*options)),
         // `Keep` and `Bound` are hidden verbs, with which this program wraps others that it runs.
+        // `words` are such a program and its arguments.
         XenDrbdAutoVerb::Keep { limit, words } => Ok(lock_keeper::run_holding_lock(
             context.system,
             context.console,

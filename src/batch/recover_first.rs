@@ -61,6 +61,9 @@ enum RecoverySetback {
 
 impl BatchRun<'_> {
     /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
+    ///
+    /// `context` may have another console than `self.context`: an evacuation calls this again and
+    /// again, with one that prints each message only once.
     pub(crate) fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
         let mut recovery = Recovery::default();
         for entry in self.interrupted_entries() {
@@ -139,6 +142,7 @@ impl BatchRun<'_> {
             };
             // Waiting helps only if another process is at work. A refusal may mean that too: the
             // recovery is refused if a process has taken the domU's lock since the check above.
+            // That is not told apart from other refusals, so each of them is tried again.
             let is_worth_waiting = match &setback {
                 RecoverySetback::Busy(_) => true,
                 RecoverySetback::Failed(failure) => failure.exit == Exit::Refused,
@@ -163,7 +167,8 @@ impl BatchRun<'_> {
     }
 }
 
-/// Describes the process that is working on this migration, here or on its source.
+/// Describes the process that holds one of the domU's locks on this host. If that process receives
+/// the domU, the source of the migration is named too.
 fn describe_lock_holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
     let (holder, source) = shutdown_mark::lock_holder_and_source(context, entry)?;
     Some(match source {
@@ -184,9 +189,11 @@ fn still_expected_by_target(
     away.retain(|entry| {
         entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
     });
+    // Each target is asked for a snapshot of its domU. Only the state entry in it matters, so the
+    // question names no resources.
     let wanted = away.iter().map(|entry| {
-        let no_resources = vec![];
-        (entry.host.clone(), (entry.domu.clone(), no_resources))
+        let domu_and_resources = (entry.domu.clone(), vec![]);
+        (entry.host.clone(), domu_and_resources)
     });
     let mut peers = Peers::new(context.system, us);
     peers.ask_each(context.system, wanted);

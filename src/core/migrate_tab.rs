@@ -1,7 +1,7 @@
 //! The table, `/etc/xen/migrate-tab.txt`: which domU may migrate to which host. The admin writes
-//! it; this program only reads it.
+//! it; this program only adds entries, in `init --write`.
 //!
-//! Like fstab: `domU  host[,host…]  options…`, with spaces or tabs between the columns. A word that
+//! Like fstab: `domU  host[,host…]  options…`, with spaces or tabs between the fields. A word that
 //! begins with `#` begins a comment. All faults are reported at once, each with its place. An entry
 //! with a fault is ignored, the others are used.
 //!
@@ -177,19 +177,23 @@ fn without_comment(line: &str) -> &str {
     &line[..comment.unwrap_or(line.len())]
 }
 
-/// Parses the line with the number `line`. `text` is that line without its comment, and `words` are
-/// its words, at least one. The error has all its faults.
-fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
+/// Parses one line, which is given without its comment. `words` are its words, at least one. The
+/// error has all its faults.
+fn parse_entry(
+    words: &[(u32, &str)],
+    line_number: u32,
+    line: &str,
+) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
     let mut add_fault = |column: u32, what: Message, expected: Message| {
-        faults.push(Fault::new(line, column, what, expected));
+        faults.push(Fault::new(line_number, column, what, expected));
     };
     let (column, first) = words[0];
     let domu = first.parse::<DomuName>().map_err(|bad| {
         let expected = msg!("the domU's name as `xl list` shows it");
         add_fault(column, bad.message(), expected);
     });
-    let (hosts_with_columns, option_words) = parse_hosts(words, text, &mut add_fault);
+    let (hosts_with_columns, option_words) = parse_hosts(words, line, &mut add_fault);
     let (host_columns, hosts) = hosts_with_columns.into_iter().unzip();
     let mut options = Vec::new();
     let mut option_columns = Vec::new();
@@ -216,7 +220,7 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
             options,
             option_columns,
             host_columns,
-            line,
+            line: line_number,
         }),
         _ => Err(faults),
     }
@@ -225,16 +229,16 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
 /// Words of a line, each with the column at which it begins.
 type Words<'a> = &'a [(u32, &'a str)];
 
-/// Parses the list of hosts, which follows the domU's name in the line `text`. Returns the hosts,
+/// Parses the list of hosts, which follows the domU's name in `line`. Returns the hosts,
 /// each with its column, and the words after the list.
 fn parse_hosts<'a>(
     words: Words<'a>,
-    text: &str,
+    line: &str,
     add_fault: &mut impl FnMut(u32, Message, Message),
 ) -> (Vec<(u32, HostName)>, Words<'a>) {
     let after_domu = &words[1..];
     let Some(&(first_column, _)) = after_domu.first() else {
-        let end = text.trim_end().chars().count() as u32 + 1;
+        let end = line.trim_end().chars().count() as u32 + 1;
         let expected = msg!("the partner Dom0, or several with commas between them");
         add_fault(end, msg!("there is no second column"), expected);
         return (vec![], &[]);
@@ -243,7 +247,7 @@ fn parse_hosts<'a>(
     // Cut the list out of the line with its spaces, so that each host's column can be counted.
     let (last_column, last_word) = list_words[list_words.len() - 1];
     let length = last_column - first_column + last_word.chars().count() as u32;
-    let from_list_on = text.chars().skip(first_column as usize - 1);
+    let from_list_on = line.chars().skip(first_column as usize - 1);
     let list: String = from_list_on.take(length as usize).collect();
     if list.split(',').count() > MAX_HOSTS {
         let expected = msg!("{} at most", MAX_HOSTS);

@@ -1,12 +1,15 @@
 //! `xen-migrate start DOMU`: starts the domU here with the checks of a start at boot, and takes
 //! back a `stop`.
+//!
+//! The start itself is in [`single`]. This file has what the command does around it: it asks the
+//! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Domu, Fleet, Problem};
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::start::StartCause;
 use crate::fleet::LocalStatus;
@@ -31,67 +34,98 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     })
 }
 
-/// Starts the domU unless it runs already, here or elsewhere. In both cases it then records that
-/// the domU should run.
+/// Makes sure that the domU runs, and records that it should. It is no error if it runs already,
+/// here or on another host.
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let locked = LockedDomu::lock_known_and_not_migrating(context, name, "start")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+    // This is not read again, so all steps below see the domU as it was before the start.
     let domu = fleet.domu(name);
     // A domU that was created by hand has its processes in the operator's login session, and they
     // could be killed with it.
     if let Some(domain) = domu.here().running_domain() {
         login_scope::move_domu_out_of_login_session(context.system, name, domain);
     }
-    // The start is skipped for a domU that is rebooting, or that runs elsewhere and has no domain
-    // here. If it has a domain here, the start is tried, and reports on that domain itself.
-    let running_on = domu.current_host().filter(|on_host| {
-        on_host.is_rebooting()
-            || (on_host.running_domain().is_some() && domu.here().domains.is_empty())
-    });
-    if let Some(on_host) = running_on {
-        context.out(msg!("{} is already running on {}.", name, on_host.host));
+    if let Some(host) = rebooting_or_running_elsewhere(&domu) {
+        context.out(msg!("{} is already running on {}.", name, host));
     } else {
-        // A domU that has ended while it was away is taken out of the state files first. The start
-        // would otherwise leave it to its last host.
-        let change = changes(&domu, PlacementEvent::Starting);
-        for unsaved in placement::save(context.system, &change)? {
-            context.warn(msg!("Warning: {}", unsaved.error.message()));
-        }
+        remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        // The start is told which hosts have just answered, because that is a sign of life.
-        let answering: Vec<_> = domu
-            .on_other_answering_hosts()
-            .iter()
-            .map(|on_host| on_host.host.clone())
-            .collect();
-        let trust_quorum = false;
-        single::start_with_answered_hosts(
-            context,
-            name,
-            StartCause::Operator,
-            trust_quorum,
-            &answering,
-        )
-        .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
+        start_here(context, &domu)?;
         warn_if_not_at_home(context, &domu);
     }
-
-    send_config(context, &fleet, &domu);
-    // The mark is changed last, so that a start that was refused leaves the domU off.
-    let order = placement::stop_or_start_order(context, domu.here().host);
-    let change = changes(&domu, PlacementEvent::Started(&order));
-    let unsaved = placement::save(context.system, &change)?;
-    // `domu` is from before the start. If it had no mark, no `stop` is known by which a host that
-    // misses this start would keep the domU off.
-    if domu.stop_mark().is_some() {
-        marks::warn_of_unnotified(context, &domu, MarkingCommand::Start, &unsaved);
-    }
+    send_config_to_older_standbys(context, &fleet, &domu);
+    // This comes last, so that a start that was refused leaves the domU off.
+    record_that_it_should_run(context, &domu)?;
     Ok(Exit::Done)
 }
 
+/// The host of a domU for which no start is tried: it is rebooting, on any host, or it runs on
+/// another one.
+fn rebooting_or_running_elsewhere<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName> {
+    let current = domu.current_host()?;
+    if current.is_rebooting() {
+        return Some(current.host);
+    }
+    // A domain on this host is left to `start_here`, which creates no second one. It succeeds if
+    // that domain runs as it should, and otherwise says what is wrong with it.
+    if !domu.here().domains.is_empty() {
+        return None;
+    }
+    current.running_domain().map(|_| current.host)
+}
+
+/// Takes a domU that has ended while it was away out of the state files. As long as the entry here
+/// says that another host has the domU, the gate would not let it start here.
+fn remove_entries_of_ended_visit(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
+    let change = changes(domu, PlacementEvent::Starting);
+    for failed_write in placement::save(context.system, &change)? {
+        context.warn(msg!("Warning: {}", failed_write.error.message()));
+    }
+    Ok(())
+}
+
+/// Starts the domU on this host, if the gate permits it.
+fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
+    let name = &domu.name;
+    // One of these hosts may not be connected in DRBD. If the start is refused for that, the
+    // operator must be told that the host is up, and not be advised to fail over.
+    let answered_hosts: Vec<HostName> = domu
+        .on_other_answering_hosts()
+        .iter()
+        .map(|on_host| on_host.host.clone())
+        .collect();
+    let trust_quorum = false;
+    single::start_with_answered_hosts(
+        context,
+        name,
+        StartCause::Operator,
+        trust_quorum,
+        &answered_hosts,
+    )
+    .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
+    Ok(())
+}
+
+/// Takes back a `stop`, by saving a newer stop mark on the domU's hosts. Warns of those that have
+/// not got it.
+fn record_that_it_should_run(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
+    // Who has typed this `start`, when and why.
+    let command = placement::stop_or_start_order(context, domu.here().host);
+    let change = changes(domu, PlacementEvent::Started(&command));
+    let failed_writes = placement::save(context.system, &change)?;
+    // A host that misses this start keeps the domU off only if it has the mark of a `stop`. So the
+    // warning is given only for a domU that is known to have had a mark.
+    if domu.stop_mark().is_some() {
+        marks::warn_of_unnotified(context, domu, MarkingCommand::Start, &failed_writes);
+    }
+    Ok(())
+}
+
 /// A better failure for a refused start, if another domain uses the domU's disk, as after a rename.
-/// The gate only sees a Primary, and its advice to demote would not work.
+/// The gate only sees that the resource is Primary, and advises to demote it. That would not work
+/// while the disk is in use. `None`: the start has failed for another reason.
 fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Option<Failure> {
     if failure.exit != Exit::Refused {
         return None;
@@ -104,53 +138,55 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     Some(note.advice.into_iter().fold(refusal, Failure::with_advice))
 }
 
-/// Warns if the domU was started on its standby. It has no entry there, so `migrate ALL` does not
-/// move it. `domu` is from before the start.
+/// Warns if the domU was started here although its home is another host. Unlike a visitor, it has
+/// no state entry here, so `migrate ALL` does not move it. `domu` is from before the start.
 fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
-    if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
-        && here.state_entry.is_none()
-        && here.domains.is_empty()
-    {
-        let mut text = msg!("Warning: the home of {} is {}.", name, home);
-        if !here.has_config_for_boot && !placement::has_takeover(context.system, name) {
-            text = msg!("{} {}", text, msg!("It does not start at boot here."));
-        }
-        let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
-        let reverse = match domu.on(home) {
-            Some(home) => home.how_to_receive(reverse),
-            None => reverse.on(home),
-        };
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[reverse], indent);
+    let Some(home) = domu.home().filter(|home| !home.same_host(here.host)) else {
+        return;
+    };
+    let is_in_state_file = here.state_entry.is_some();
+    let was_here_already = !here.domains.is_empty();
+    if is_in_state_file || was_here_already {
+        return;
     }
+    let mut text = msg!("Warning: the home of {} is {}.", name, home);
+    // At boot, a host starts the domUs of its config folder, and those that it has taken over.
+    if !here.has_config_for_boot && !placement::has_takeover(context.system, name) {
+        text = msg!("{} {}", text, msg!("It does not start at boot here."));
+    }
+    // The advice is to type `reverse` on the home. If the home has answered that it is in
+    // maintenance, the advice adds that this has to end first.
+    let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
+    let advice = match domu.on(home) {
+        Some(on_home) => on_home.how_to_receive(reverse),
+        None => reverse.on(home),
+    };
+    let indent = 2;
+    context
+        .console
+        .print_with_advice(To::Warning, &text, &[advice], indent);
 }
 
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.
 /// The others get it with the list.
-fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
+fn send_config_to_older_standbys(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;
     };
-    for there in domu
-        .on_other_answering_hosts()
-        .iter()
-        .filter_map(|on_host| on_host.snapshot)
-    {
-        let address = fleet.address_of(&there.host);
+    let disks = &domu.here().disks;
+    let others = domu.on_other_answering_hosts().iter();
+    for there in others.filter_map(|on_host| on_host.snapshot) {
         let takes_lists = there.capabilities().supports(Ability::Lists);
-        let is_standby = domu
-            .here()
-            .disks
-            .iter()
-            .all(|disk| disk.may_be_on(&there.host));
-        if !takes_lists
-            && is_standby
-            && let Err(error) =
-                standby::configs::send_to(context.system, here, &mut there.clone(), address)
-        {
+        let is_standby = disks.iter().all(|disk| disk.may_be_on(&there.host));
+        if takes_lists || !is_standby {
+            continue;
+        }
+        let address = fleet.address_of(&there.host);
+        // `send_to` notes the new copy in the snapshot that it is given. Nothing here needs to know
+        // of that, so a clone will do.
+        let sent = standby::configs::send_to(context.system, here, &mut there.clone(), address);
+        if let Err(error) = sent {
             context.warn(msg!("Warning: {}", error.message()));
         }
     }

@@ -11,22 +11,28 @@ use crate::core::message::fill_placeholders;
 use std::collections::HashMap;
 
 /// The beginnings of advice with a command.
-const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
+const ADVICE_PREFIXES: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 
-/// Messages are joined by these. They have no words, so the catalog does not have them.
+/// Messages are joined by these. They have no words, so the catalog does not have them. They are
+/// tried like sentences that translate to themselves.
 const JOINING_PATTERNS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
 
 /// How many bytes besides its `{}` make a sentence distinct. A shorter one, such as `{} is {}`,
 /// also fits what other programs say.
 const MIN_DISTINCT_LENGTH: usize = 12;
 
-/// A single word after one of these is the state of a domain. Anywhere else it is a name.
+/// If one of these is all the text before a `{}`, back to the previous `{}` or to the beginning of
+/// the sentence, a single word in its place may be a state, such as `running`. Anywhere else it is
+/// a name.
 const BEFORE_A_STATE: [&str; 2] = [" is ", "it is "];
 
-/// Whether a line is advice with a command.
+/// Whether a line is advice with a command. Advice with a condition looks like
+/// `If it shuts down later: xen-migrate start web`.
 pub(super) fn is_advice(line: &str) -> bool {
     let line = line.trim_start();
-    ADVICE.iter().any(|word| line.starts_with(word))
+    ADVICE_PREFIXES
+        .iter()
+        .any(|prefix| line.starts_with(prefix))
         || (line.starts_with("If ") && line.contains(": xen-"))
 }
 
@@ -41,9 +47,9 @@ struct FittingSentence<'a> {
 }
 
 /// Translates a line by finding the sentence of the catalog from which it was made. `None` if there
-/// is none.
+/// is none, or the line has only names.
 pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Option<String> {
-    if is_names(line) {
+    if is_only_names(line) {
         return None;
     }
     let known = catalog
@@ -70,31 +76,54 @@ pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Optio
     None
 }
 
-/// Translates the values that fill the `{}` of a sentence. An unknown value stays as it is if it is
-/// a name, is quoted after a colon or a parenthesis, or stands in a distinct sentence. Otherwise
-/// the sentence has probably only matched by chance, and the result is `None`.
+/// Translates the values that fill the `{}` of a sentence. `None`: one of them shows that the
+/// sentence has probably matched the line only by chance.
 fn translated_values(
     sentence: &str,
     values: &[&str],
     catalog: &HashMap<String, String>,
 ) -> Option<Vec<String>> {
     let mut texts = Vec::new();
+    // `before` is the sentence's own text between the previous value and this one.
     for (before, value) in sentence.split("{}").zip(values) {
-        let is_quoted = before.ends_with(": ") || before.ends_with('(');
-        let is_distinct =
-            !before.is_empty() && length_without_placeholders(sentence) >= MIN_DISTINCT_LENGTH;
-        let state = if BEFORE_A_STATE.contains(&before) {
-            catalog.get(*value)
-        } else {
-            None
-        };
-        match state.cloned().or_else(|| translated(value, catalog)) {
+        match translated_value(before, value, catalog) {
             Some(text) => texts.push(text),
-            None if is_names(value) || is_quoted || is_distinct => texts.push(value.to_string()),
+            None if may_stay_untranslated(sentence, before, value) => texts.push(value.to_string()),
             None => return None,
         }
     }
     Some(texts)
+}
+
+/// Translates a value that is a state, or a sentence itself.
+fn translated_value(
+    before: &str,
+    value: &str,
+    catalog: &HashMap<String, String>,
+) -> Option<String> {
+    if BEFORE_A_STATE.contains(&before)
+        && let Some(state) = catalog.get(value)
+    {
+        return Some(state.clone());
+    }
+    translated(value, catalog)
+}
+
+/// Whether it is plausible that this place of the sentence has a value without a translation.
+fn may_stay_untranslated(sentence: &str, before: &str, value: &str) -> bool {
+    if is_only_names(value) {
+        return true;
+    }
+    // After a colon or in parentheses, a message often cites another program.
+    if before.ends_with(": ") || before.ends_with('(') {
+        return true;
+    }
+    // A `{}` at the beginning of a sentence fits whatever the line begins with, so the rest of the
+    // sentence proves nothing about it.
+    if before.is_empty() {
+        return false;
+    }
+    length_without_placeholders(sentence) >= MIN_DISTINCT_LENGTH
 }
 
 /// What the line has in place of each `{}` of the sentence. `None` if the rest differs.
@@ -122,6 +151,6 @@ fn length_without_placeholders(sentence: &str) -> usize {
 
 /// Whether the text is one word, or a list of single words. Those are taken for names and not
 /// translated, because a domU may be called `running`.
-fn is_names(text: &str) -> bool {
+fn is_only_names(text: &str) -> bool {
     text.split(", ").all(|name| !name.contains(' '))
 }

@@ -1,25 +1,26 @@
-//! The steps of a cold move on this host. The caller holds the domU's lock.
+//! The steps of a cold move on this host. `cold` calls them for a command that was typed here, and
+//! `lifecycle/serve.rs` for the peer's requests. The caller holds the domU's lock.
 //!
-//! Both state files record the move as they do a live migration, so `recover` ends it if it is
-//! interrupted. The entry's `resources_to_restore` holds three different things in turn:
+//! | Step | `migrate --cold` | `reverse --cold` |
+//! | --- | --- | --- |
+//! | the source shuts the guest down | in `cold` | [`shut_down_for_move`] |
+//! | the target starts it | [`start_and_end_move`] | [`start_and_end_move`] |
+//! | the source ends the move | in `cold` | [`end_move_on_source`] |
+//! | after a failure, the source starts it | [`start_again`] | [`start_and_end_move`] |
 //!
-//! 1. From the beginning of the move: the resources whose absent third hosts are disconnected for
-//!    it (`with_absent_thirds`). Those hosts are reconnected at the end.
-//! 2. When a start is tried on this host: the resources that the guest used before its shutdown
-//!    (`used_resources`). The gate reads them from the entry, and refuses a config that lacks one.
-//! 3. Once the gate has permitted the start: those, and all that the start claims. The claim
-//!    changes their options in DRBD, which `recover` has to restore after a crash.
+//! No host is Primary between the shutdown and the start. An absent third host could come back just
+//! then, and start the domU too. So both ends *disconnect* from such hosts while the guest still
+//! runs, and *reconnect* at the end.
 //!
-//! Only `start` writes the second and the third. On a host that tries no start, the first stays.
+//! Both state files record the move, so that `recover` can end it after a crash. The entry's
+//! `resources_to_restore` lists the resources that `recover` then has to look after. At first those
+//! are the disconnected ones. [`start_through_gate`] adds to them.
 
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::message::{Message, ToMessage};
-use crate::core::migration::Migration;
-use crate::core::migration::Transfer;
-use crate::core::names::ResourceName;
-use crate::core::names::unique;
-use crate::core::names::{DomuName, HostName};
+use crate::core::migration::{Migration, Transfer};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
@@ -27,7 +28,7 @@ use crate::host::act::actions::{self, ActionContext};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self};
+use crate::host::observe::inspect::{self, HostState};
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{domu_lock, shutdown_list, status_file};
 use crate::msg;
@@ -37,32 +38,31 @@ use crate::start::single;
 use crate::system::LockGuard;
 use std::time::Duration;
 
-/// Saves that the domU leaves, and shuts it down. It runs on the source, for a peer that asks for
-/// the domU. Before the shutdown, it disconnects the third hosts of `with_absent_thirds`.
+/// The source's first step when the host `to` asks for the domU: saves that the domU leaves,
+/// disconnects the third hosts of `resources_to_disconnect`, and shuts the guest down.
 pub(crate) fn shut_down_for_move(
     context: Context<'_>,
     here: &DomuSnapshot,
     to: &HostName,
     timeout: Duration,
-    with_absent_thirds: &[ResourceName],
+    resources_to_disconnect: &[ResourceName],
 ) -> Result<(), Message> {
     let domu = &here.domu;
     if here.running_domain().is_none() {
         return Err(msg!("{} is not running on {}", domu, here.host));
     }
-    // `reverse --evacuated` must not take this move for one of an earlier shutdown of this host.
+    // The domU may still be listed as evacuated, from a time when this host was shutting down.
+    // `reverse --evacuated` would then undo this move.
     shutdown_list::unlist_before_migration(context, domu);
     let now = Moment::from(context.system.now());
     // The target has asked for this move, which it does with `reverse`.
     let is_reverse = true;
     let migration = Migration::planned(here, to, is_reverse, Transfer::Cold, now);
-    write_state_entry(
-        context,
-        domu,
-        Some(migration.entry_when_leaving(domu, with_absent_thirds)),
-    )?;
-    disconnect_for_move(context, domu, to, with_absent_thirds)?;
-    // A guest's shutdown cannot be called off, and the domU can only be started again after it.
+    let leaving = migration.entry_when_leaving(domu, resources_to_disconnect);
+    write_state_entry(context, domu, Some(leaving))?;
+    disconnect_for_move(context, domu, to, resources_to_disconnect)?;
+    // A signal does not end the wait. The guest's shutdown cannot be called off, and the domU can
+    // only be started again when it is over.
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
@@ -72,9 +72,9 @@ pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
-    with_absent_thirds: &[ResourceName],
+    resources: &[ResourceName],
 ) -> Result<(), Message> {
-    for name in with_absent_thirds {
+    for name in resources {
         act(
             context,
             domu,
@@ -85,23 +85,26 @@ pub(super) fn disconnect_for_move(
     Ok(())
 }
 
-/// Reconnects the third hosts, once the domU runs. It uses the action `RestoreOptions`, which
-/// includes that reconnect.
+/// Reconnects the third hosts of these resources, once the domU runs. The action `RestoreOptions`
+/// includes that. It connects only the thirds that are StandAlone, so it does no harm to name a
+/// resource that was not disconnected.
 pub(super) fn reconnect_after_move(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
-    with_absent_thirds: &[ResourceName],
+    resources: &[ResourceName],
 ) -> Result<(), Message> {
-    for name in with_absent_thirds {
+    for name in resources {
         act(context, domu, peer, &Action::RestoreOptions(name.clone()))?;
     }
     Ok(())
 }
 
-/// Starts the domU unless it is here already, and ends the move in the state file. On the target
-/// the domU has then arrived. On the source, where this undoes a failed move, it has stayed.
-/// `used_resources`: the resources that the guest had before its shutdown.
+/// Starts the domU unless it is here already, reconnects the third hosts, and ends the move in the
+/// state file. `used_resources` are those that the guest had before its shutdown.
+///
+/// This is the target's step. But if a `reverse --cold` fails, the target asks the source to do it,
+/// which undoes the move.
 pub(crate) fn start_and_end_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -109,15 +112,14 @@ pub(crate) fn start_and_end_move(
 ) -> Result<(), Message> {
     let system = context.system;
     let _receiving = lock_start(context, domu)?;
-    let entry = start(context, domu, used_resources)?;
-    // `entry` is from before the start, so its `resources_to_restore` still names the disconnected
-    // resources. The domU runs, so an error does not fail the start. `status` reports what stays
-    // StandAlone.
-    if let Err(why) = reconnect_after_move(context, domu, &entry.host, &entry.resources_to_restore)
-    {
+    let entry = start_unless_here(context, domu, used_resources)?;
+    // The domU runs, so an error does not fail the start. `status` reports what stays StandAlone.
+    let disconnected_resources = &entry.resources_to_restore;
+    if let Err(why) = reconnect_after_move(context, domu, &entry.host, disconnected_resources) {
         system.log(&why.english());
     }
-    if entry.state == MigrationState::Leaving {
+    let is_source = entry.state == MigrationState::Leaving;
+    if is_source {
         let migration = Migration::of_entry(&entry, Moment::from(system.now()));
         write_state_entry(context, domu, migration.entry_when_stayed(domu))
     } else {
@@ -125,16 +127,16 @@ pub(crate) fn start_and_end_move(
     }
 }
 
-/// Starts the domU again on the source, after a failure. The target may still be trying to start
-/// it, but DRBD lets only one of them claim the disks. Unlike `start_and_end_move`, it leaves the
-/// move in the state file, because the caller goes on to settle it with the target.
+/// Starts the domU again on the source, after a `migrate --cold` has failed. The target may still
+/// be trying to start it, but DRBD lets only one of them claim the disks. The move stays in the
+/// state file, because the caller goes on to settle it with the target.
 pub(super) fn start_again(
     context: Context<'_>,
     domu: &DomuName,
     used_resources: &[ResourceName],
 ) -> Result<(), Message> {
     let _receiving = lock_start(context, domu)?;
-    start(context, domu, used_resources).map(drop)
+    start_unless_here(context, domu, used_resources).map(drop)
 }
 
 /// Takes the lock for receiving, which tells `recover` and a start on the other host that a start
@@ -144,8 +146,8 @@ fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard
     Ok(context.system.lock(&name, "xen-migrate --cold")?)
 }
 
-/// Ends the move on the source: reconnects the third hosts, and saves that the domU runs on the
-/// target.
+/// The source's last step, when the target reports that the domU runs there: reconnects the third
+/// hosts, and saves where the domU is.
 pub(crate) fn end_move_on_source(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     let file = status_file::read(system, &hostname::host(system)?)?;
@@ -201,26 +203,39 @@ fn write_resources_to_restore(
     write_state_entry(context, domu, Some(entry))
 }
 
-/// Starts the domU unless it is here. It rewrites `resources_to_restore` in the state file twice
-/// (see the top of the module), and returns the entry as it was before that.
-///
-/// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
-/// the source without knowing what became of the start on the target. `used_resources`: the
-/// resources that the guest had before its shutdown.
-fn start(
+/// Starts the domU unless it has a domain here. Returns its state entry from before the start.
+fn start_unless_here(
     context: Context<'_>,
     domu: &DomuName,
     used_resources: &[ResourceName],
 ) -> Result<StateEntry, Message> {
-    let system = context.system;
-    let host_state = inspect::host_state(system, context.toolstack)?;
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
     let entry = host_state.status_file.state_entry(domu).cloned();
     let entry = entry.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
-    if host_state.has_domain(domu) {
-        return Ok(entry);
+    if !host_state.has_domain(domu) {
+        start_through_gate(context, &host_state, domu, &entry, used_resources)?;
     }
+    Ok(entry)
+}
+
+/// Asks the gate, claims the disks, and creates the domain. `entry` is the state entry of the move.
+///
+/// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
+/// the source without knowing what became of the start on the target.
+///
+/// On the way, this writes `resources_to_restore` twice: first with the `used_resources`, and then
+/// also with those that the start claims. Only used resources are ever disconnected, so `recover`
+/// still finds the disconnected ones in both lists.
+fn start_through_gate(
+    context: Context<'_>,
+    host_state: &HostState,
+    domu: &DomuName,
+    entry: &StateEntry,
+    used_resources: &[ResourceName],
+) -> Result<(), Message> {
+    let system = context.system;
     let planned =
-        single::find_config(context, &host_state, domu).map_err(|failure| failure.text())?;
+        single::find_config(context, host_state, domu).map_err(|failure| failure.text())?;
     let mut starter =
         Starter::begin(context, "xen-migrate --cold").map_err(|failure| failure.text())?;
     let cause = if entry.state == MigrationState::Leaving {
@@ -234,20 +249,27 @@ fn start(
         // `--trust-quorum` is an option of `xen-drbd-auto start` only.
         trust_quorum: false,
     };
-    // The start does not wait for the third hosts that were disconnected for the move.
-    let with_absent_thirds = &entry.resources_to_restore;
-    let inquiry = &mut StartInquiry::new(system, &host_state)
-        .skipping_disconnected_thirds(&host_state, with_absent_thirds);
-    // `check` reads the state file again, and the gate refuses a config that lacks one of these.
-    write_resources_to_restore(context, domu, &entry, used_resources.to_vec())?;
-    let check = starter.check(&host_state, wanted, inquiry)?;
-    let permit = check.permit.as_ref();
+    // The start does not wait for the third hosts that were disconnected for the move. If a start
+    // has failed here before, the entry may list more than the disconnected resources. But of any
+    // listed resource, only the links that are StandAlone count as disconnected.
+    let inquiry = &mut StartInquiry::new(system, host_state)
+        .skipping_disconnected_thirds(host_state, &entry.resources_to_restore);
+
+    // Ask the gate. It must refuse a config that lacks a resource which the guest has used. It
+    // learns of those from the state entry, which `Starter::check` reads from the file again.
+    write_resources_to_restore(context, domu, entry, used_resources.to_vec())?;
+    let gate_check = starter.check(host_state, wanted, inquiry)?;
+    let permit = gate_check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
-    // The claim changes options of DRBD for a moment, which `recover` has to restore after a crash.
+
+    // Claim the disks. That changes their options in DRBD for a moment, so they are listed first,
+    // for `recover` to restore after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
     let used_or_claimed = unique(used_resources.iter().chain(claimed).cloned());
-    write_resources_to_restore(context, domu, &entry, used_or_claimed)?;
-    let claim = starter.claim(check);
+    write_resources_to_restore(context, domu, entry, used_or_claimed)?;
+    let claim = starter.claim(gate_check);
+
+    // Create the domain if the claim has succeeded, and save the boot state.
     let StartResult {
         outcome,
         save_error,
@@ -257,7 +279,7 @@ fn start(
         system.log(&why.english());
     }
     match outcome {
-        StartOutcome::Started(_) => Ok(entry),
+        StartOutcome::Started(_) => Ok(()),
         other => Err(other.evidence().to_message()),
     }
 }

@@ -17,12 +17,14 @@ impl RemoteHost<'_> {
     /// The call that sends a list of domUs.
     pub(crate) fn list_call(&self, transfer: &ListTransfer) -> Call {
         Call {
+            // A list is plain data, whose conversion to JSON does not fail.
             stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
             ..self.call(RequestKind::TakeList, SEND_LIST_SECONDS)
         }
     }
 
-    /// Reads the peer's receipt for a list. `None`: it takes no lists.
+    /// Reads the peer's receipt for a list. `None`: it takes no lists. It has either answered so,
+    /// or its release does not know the request.
     pub(crate) fn read_list_receipt(
         &self,
         output: Result<Output, CallError>,
@@ -58,7 +60,8 @@ impl RemoteHost<'_> {
                 stdin: Input::Bytes(text),
                 ..self.call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
             };
-            self.ask_with_call(&call, &mut || ())?
+            let mut no_work_meanwhile = || ();
+            self.ask_with_call(&call, &mut no_work_meanwhile)?
         } else {
             self.ask(RequestKind::KeepConfig { domu, text }, REQUEST_SECONDS)?
         };

@@ -1,5 +1,5 @@
-//! The calls of `xl` and `xm` that callers run themselves, in parallel with others or while they
-//! watch the output.
+//! The calls of `xl`, `xm` and `xenstore-watch` that callers run themselves, in parallel with
+//! others or while they watch the output.
 
 use crate::core::names::{DomuName, HostName};
 use crate::core::xen::Toolstack;
@@ -19,7 +19,7 @@ pub(crate) fn list(toolstack: Toolstack) -> Call {
 pub(crate) fn list_long(toolstack: Toolstack, domain: Option<&str>) -> Call {
     let long = match toolstack {
         Toolstack::Xl => "-l",
-        // `-l` had another meaning before 3.0.
+        // `-l` had another meaning before Xen 3.0.
         Toolstack::Xm => "--long",
     };
     Call::new(

@@ -2,30 +2,25 @@
 //! `explain` show it, and the next round continues from it.
 //!
 //! A round gets a [`StartOutcome`] for each config it checks: the domU was started, or the gate's
-//! [`Decision`] says why not. The *evidence* of an outcome is the message with its reason. The
-//! outcomes of a config are kept as a list of [`DecisionEntry`], and the daemon goes on checking it
-//! until the last entry is *final*.
+//! [`Decision`] says why not (see [`outcome`]). The outcomes of a config are kept as a list of
+//! [`DecisionEntry`]. Its domU is *waiting*, and the daemon goes on checking it, until the last
+//! entry is *final* (see [`entry`]).
 //!
-//! The decisions are:
-//!
-//! * `Claim`: the domU may start. `Wait`: that is not certain yet. `Fault`: its config is unusable.
-//! * `Exists`: it is on this host. `Migrated`: the state file says that it is on another.
-//! * `Ignored`: it is left alone, because a disk is Primary on another host or it was stopped on
-//!   purpose.
-//!
-//! The last three are *healthy* if the domU runs, as far as this host knows, and needs no repair.
-//! A domU that is off on purpose can be healthy too.
+//! A parameter `file` is the key of a config in [`BootState::domus`].
 
-use super::stored_entry::StoredEntry;
-use crate::core::advice::Note;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
+mod entry;
+mod outcome;
+
+pub use entry::DecisionEntry;
+pub(crate) use entry::{
+    MAX_CHECK_INTERVAL_SECONDS, MIN_CHECK_INTERVAL_SECONDS, PEER_PRIMARY_SETTLE_SECONDS,
+};
+pub use outcome::StartOutcome;
+
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::start::Decision;
-use crate::core::start::NoStartReason;
 use crate::core::status_file::Moment;
-use crate::core::stored_note::{as_lines, from_text};
-use crate::core::table_cell::TableCell;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,12 +65,13 @@ pub struct BootState {
     #[serde(rename = "stopped")]
     pub daemon_stopped_at: Option<Moment>,
     /// Configs whose start is put off for [`REBOOT_GRACE_SECONDS`], because their domU may be
-    /// rebooting on another host. See [`BootState::delay_claim`].
+    /// rebooting on another host. See [`BootState::delay_claim_if_maybe_rebooting`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "rebooting")]
     pub maybe_rebooting: BTreeSet<String>,
-    /// Resources that are being resynced while a host counts as dead. The proof that it has stayed
-    /// away has to be renewed when the resync has ended (see [`crate::core::absence`]).
+    /// Resources that are being resynced while a host counts as dead. A resync changes the bitmap
+    /// UUID which proves that the dead host has not been back. So the daemon waits for its end, and
+    /// renews that proof (see [`crate::core::absence`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
 }
@@ -101,200 +97,11 @@ impl DomuDecisions {
     }
 }
 
-/// A decision, and how long it has stayed the same.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredEntry", into = "StoredEntry")]
-pub struct DecisionEntry {
-    /// When the decision was made first.
-    pub since: Moment,
-    /// When the same decision was made last.
-    pub until: Moment,
-    /// How often it was made.
-    pub times: u32,
-    /// How many seconds the decision has stayed the same. A pause between two checks counts for at
-    /// most [`MAX_CHECK_INTERVAL_SECONDS`], because the clock may have been set forward.
-    pub unchanged_seconds: u64,
-    pub outcome: StartOutcome,
-}
-
-/// The result of checking a domU.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum StartOutcome {
-    /// Nothing was done.
-    Decided(Decision),
-    /// The domU was started. The text is the evidence from before the start.
-    #[serde(deserialize_with = "from_text")]
-    Started(Message),
-    /// The start was rolled back for this reason, and is tried again later.
-    #[serde(rename = "steppedback", with = "as_lines")]
-    RolledBack(Note),
-    /// `xen-migrate failover` has started the domU, for this reason.
-    #[serde(deserialize_with = "from_text")]
-    Forced(Message),
-}
-
-/// How many seconds a peer must have been Primary before this host assumes that it runs the domU.
-/// Until then it may be in the middle of a claim that is rolled back. Afterwards, free disks mean
-/// that somebody has shut the domU down, and it is not started here.
-pub(crate) const PEER_PRIMARY_SETTLE_SECONDS: u64 = 60;
-
-/// For how many seconds the daemon goes on checking a domU that is left to another host, but is not
-/// known to run well there.
-const WATCH_UNCLEAR_DOMU_SECONDS: u64 = 600;
-
 /// How many seconds the disks of a domU must be Secondary everywhere after another host had them
 /// Primary. A domU that reboots there does not exist for a moment: its toolstack destroys it, waits
 /// two seconds and creates it again (`xl_vmcontrol.c`, `DOMAIN_RESTART_NORMAL`). Creating a large
 /// domU takes longer than that.
 pub(crate) const REBOOT_GRACE_SECONDS: u64 = 60;
-
-/// The shortest and the longest pause between two checks of the daemon, in seconds. The pause is
-/// random, because two hosts that boot together would otherwise always check at the same time.
-pub(crate) const MIN_CHECK_INTERVAL_SECONDS: u64 = 240;
-pub(crate) const MAX_CHECK_INTERVAL_SECONDS: u64 = 360;
-
-impl DecisionEntry {
-    /// The value of `unchanged_seconds` if the same decision is made again now.
-    fn unchanged_seconds_at(&self, now: Moment) -> u64 {
-        let since_last_check = now.0.saturating_sub(self.until.0);
-        self.unchanged_seconds + since_last_check.min(MAX_CHECK_INTERVAL_SECONDS)
-    }
-
-    /// Whether the daemon can stop checking this domU. Only an admin or the next boot changes such
-    /// a result.
-    pub(crate) fn is_final(&self) -> bool {
-        match &self.outcome {
-            StartOutcome::Decided(Decision::Wait(_) | Decision::Claim(_))
-            | StartOutcome::RolledBack(_) => false,
-            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_stopped_on_purpose => {
-                true
-            }
-            // A peer is Primary, but at first that may be a claim which it rolls back.
-            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
-                self.unchanged_seconds >= PEER_PRIMARY_SETTLE_SECONDS
-            }
-            // The domU is left to another host, and is not known to run well there. Keep checking
-            // for a while: that host may have just booted after a power failure, and may start it
-            // in a moment.
-            StartOutcome::Decided(
-                Decision::Ignored(_)
-                | Decision::Migrated(NoStartReason {
-                    is_healthy: false, ..
-                }),
-            ) => self.unchanged_seconds >= WATCH_UNCLEAR_DOMU_SECONDS,
-            StartOutcome::Decided(
-                Decision::Fault(_) | Decision::Exists(_) | Decision::Migrated(_),
-            )
-            | StartOutcome::Started(_)
-            | StartOutcome::Forced(_) => true,
-        }
-    }
-}
-
-impl StartOutcome {
-    /// The name in `status --json` and in the metrics.
-    pub fn json_name(&self) -> &'static str {
-        match self {
-            StartOutcome::Decided(decision) => decision.json_name(),
-            StartOutcome::Started(_) => "started",
-            StartOutcome::RolledBack(_) => "wait",
-            StartOutcome::Forced(_) => "forced",
-        }
-    }
-
-    /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
-    pub fn is_healthy(&self) -> bool {
-        match self {
-            StartOutcome::Decided(decision) => decision.is_healthy(),
-            StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
-            StartOutcome::RolledBack(_) => false,
-        }
-    }
-
-    pub(super) fn set_evidence(&mut self, note: Note) {
-        match self {
-            StartOutcome::Decided(decision) => decision.set_evidence(note),
-            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => *reason = note.what,
-            StartOutcome::RolledBack(evidence) => *evidence = note,
-        }
-    }
-
-    pub fn evidence(&self) -> Note {
-        match self {
-            StartOutcome::Decided(decision) => decision.evidence(),
-            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => reason.clone().into(),
-            StartOutcome::RolledBack(evidence) => evidence.clone(),
-        }
-    }
-
-    /// Whether the domU runs on this host in the ordinary way, so that `status` needs to show no
-    /// reason. `Forced` is left out: the reason for a failover is shown.
-    pub(crate) fn runs_here_unforced(&self) -> bool {
-        let exists =
-            matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
-        exists || matches!(self, StartOutcome::Started(_))
-    }
-
-    /// What `status` and `explain` say about the config of this name.
-    pub(crate) fn diagnostic(&self, name: &str) -> Diagnostic {
-        Diagnostic::new(
-            Subject::DomainOrResource(name.to_string()),
-            self.severity(),
-            self.evidence(),
-        )
-    }
-
-    fn severity(&self) -> Severity {
-        match self {
-            _ if self.is_healthy() => Severity::Ok,
-            StartOutcome::RolledBack(_)
-            | StartOutcome::Decided(Decision::Claim(_) | Decision::Wait(_)) => Severity::Warning,
-            _ => Severity::Critical,
-        }
-    }
-
-    /// The STATE column of `status`.
-    pub fn state_cell(&self) -> TableCell {
-        self.severity().color().cell(self.describe_state())
-    }
-
-    fn describe_state(&self) -> Message {
-        let decision = match self {
-            StartOutcome::Started(_) => return msg!("running"),
-            StartOutcome::Forced(_) => return msg!("force-started"),
-            StartOutcome::RolledBack(_) => return msg!("waiting"),
-            StartOutcome::Decided(decision) => decision,
-        };
-        match decision {
-            Decision::Fault(_) => msg!("config error"),
-            Decision::Claim(_) | Decision::Wait(_) => msg!("waiting"),
-            _ if !self.is_healthy() => msg!("not running"),
-            Decision::Exists(_) => msg!("running"),
-            Decision::Migrated(_) => msg!("away"),
-            Decision::Ignored(reason) if reason.is_stopped_on_purpose => msg!("off"),
-            Decision::Ignored(_) => msg!("running on peer"),
-        }
-    }
-
-    /// The text that `start` prints and logs.
-    pub fn describe(&self) -> Message {
-        let (state, evidence) = (self.state_cell().text, self.evidence());
-        match self {
-            StartOutcome::Started(_) => msg!("started"),
-            StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy => {
-                msg!("already running")
-            }
-            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
-                msg!("not started: {}", evidence)
-            }
-            StartOutcome::Decided(Decision::Migrated(reason)) if reason.is_healthy => {
-                msg!("{} {}", state, evidence)
-            }
-            _ => msg!("{}: {}", state, evidence),
-        }
-    }
-}
 
 /// Whether a key of [`BootState::domus`] is a full path, as only that of a taken-over domU is.
 fn is_key_of_takeover(file: &str) -> bool {
@@ -302,8 +109,8 @@ fn is_key_of_takeover(file: &str) -> bool {
 }
 
 impl BootState {
-    /// Adds a result. If it is the same as the last one, only the times of that entry change.
-    /// Each start has an entry of its own.
+    /// Adds an outcome. If it is the same as the last one, only the times of that entry change.
+    /// Each start has an entry of its own. `domu` is `None` if the config is invalid.
     pub fn record_outcome(
         &mut self,
         file: &str,
@@ -355,13 +162,20 @@ impl BootState {
             .collect()
     }
 
-    /// Turns a claim into a wait while the domU may be rebooting on another host, and notes that in
-    /// `maybe_rebooting`. Returns the decision to act on. Once the caller has recorded the wait,
-    /// the age of that entry tells how long the delay has lasted.
+    /// Turns a claim into a wait while the domU may be rebooting on another host. Returns the
+    /// decision to act on.
     ///
-    /// `two_primaries`: DRBD would not keep a start here from overlapping with such a reboot,
-    /// because it allows two Primaries on a resource of the domU's own, or on a shared one of a
-    /// host with xend.
+    /// Say that web runs on beta, and its guest reboots. For a moment web has no domain there and
+    /// its disks are free, so the gate would let it start here. The start is therefore put off:
+    ///
+    /// 1. This returns `Wait`, and adds the config to `maybe_rebooting`.
+    /// 2. The caller records that wait with [`BootState::record_outcome`], like any other decision.
+    /// 3. Later calls return `Wait` too, until that entry is [`REBOOT_GRACE_SECONDS`] old. Any
+    ///    decision of the gate other than `MayStart` ends the delay.
+    ///
+    /// `two_primaries`: nothing else would keep the domU from running twice after such a reboot.
+    /// That is so if one of its own resources allows two Primaries. It is also so on a shared
+    /// resource with xend, which does not tell of a guest that is between two domains.
     pub fn delay_claim(
         &mut self,
         file: &str,
@@ -402,12 +216,14 @@ impl BootState {
                 _ => {}
             }
         }
-        // With two Primaries DRBD would not stop a second domain, so even the first claim is
-        // delayed: this check may have fallen into a reboot.
+        // The last check, if there was one, has not seen the domU on another host. This one may
+        // still have fallen into a reboot. That is worth a delay only if DRBD would not stop a
+        // second domain.
         two_primaries
     }
 
-    /// Whether a domU waits for the end of [`REBOOT_GRACE_SECONDS`]. DRBD sends no event for that.
+    /// Whether a domU waits for the end of [`REBOOT_GRACE_SECONDS`]. DRBD sends no event for that,
+    /// so the daemon has to wake up by itself.
     pub(crate) fn awaits_a_reboot(&self) -> bool {
         let waits = |file: &String| {
             self.last_entry(file).is_some_and(|last| {
@@ -460,6 +276,7 @@ impl BootState {
         self.last_entries_of(domu).next().is_some()
     }
 
+    /// The last entry of each config that has this domU's name.
     fn last_entries_of(&self, domu: &DomuName) -> impl Iterator<Item = &DecisionEntry> {
         self.domus
             .values()
@@ -481,8 +298,8 @@ impl BootState {
         self.domus.keys().any(|file| is_key_of_takeover(file))
     }
 
-    /// Removes the taken-over domUs that are not among these files, and so are left to their homes
-    /// again.
+    /// Removes the domUs whose takeover has ended: those that are listed as taken over, and whose
+    /// config is not among `files`.
     pub(crate) fn forget_returned_takeovers(&mut self, files: &BTreeSet<&String>) {
         self.domus
             .retain(|file, _| !is_key_of_takeover(file) || files.contains(file));

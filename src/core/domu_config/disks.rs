@@ -47,8 +47,8 @@ impl DrbdUse {
         !matches!(self, DrbdUse::Plain(_) | DrbdUse::None)
     }
 
-    /// Why the hotplug script of drbd-utils fails with this version of DRBD although the resource
-    /// exists.
+    /// Why the old `block-drbd` fails with this version of DRBD although the resource exists. That
+    /// is the hotplug script of drbd-utils, which this program can replace with its own.
     ///
     /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses them there.
     pub(crate) fn old_script_failure(&self, version: DrbdVersion) -> Option<String> {
@@ -211,8 +211,8 @@ fn resource_name(name: &str) -> Result<ResourceName, String> {
     name.parse::<ResourceName>().map_err(|bad| bad.to_string())
 }
 
-/// Parses a volume or minor number, which must have no leading zeros. DRBD has 20 bits for a minor
-/// and 16 for a volume.
+/// Parses a volume or minor number, which must have no leading zeros. The limit for both is that of
+/// a minor, which has 20 bits in DRBD.
 fn number(text: &str) -> Option<u32> {
     let number = text.parse::<u32>().ok().filter(|number| *number < 1 << 20);
     number.filter(|number| number.to_string() == text)
@@ -283,7 +283,8 @@ pub fn resolve_resource(
             resource,
             volume: None,
         } => match by_name(resource)?.volumes.as_slice() {
-            // A volume is implicit if drbd.conf has no `volume` section for it.
+            // A volume is implicit if drbd.conf has no `volume` section for it. Whether the path is
+            // a link then depends on drbd-utils, so `host/observe/domu_disks.rs` looks at it.
             [only] if only.implicit => Ok(Some(resource.clone())),
             [_] => Err(by_res_directory_error(resource)),
             volumes => needs_volume_error(resource, volumes.len()),

@@ -41,7 +41,8 @@ pub(crate) fn report_differing_blocks(
         resync_command(&resource.configured, &peer.name)
     } else if resource.replica.role == Role::Primary {
         // DRBD 8 copies the marked blocks from the Primary when it connects again. The peer
-        // gives up its version of them, so `may_connect` has to permit that.
+        // gives up its version of them, so `may_connect` has to permit that. If it does not, the
+        // advice is to remove the `after-sb` policies, with which DRBD may discard data by itself.
         let peer_end = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
         let primary_end = LinkEnd::from_snapshot(host, resource, Some(peer));
         if let Err(refusal) = may_connect(&peer_end, &primary_end, ConnectIntent::GiveUpChanges) {
@@ -50,6 +51,7 @@ pub(crate) fn report_differing_blocks(
         let connect = connect::command(&resource.configured, peer);
         format!("drbdadm disconnect {name} && {connect}")
     } else {
+        // DRBD 8, and this host is Secondary. The repair above needs the sound disk to be Primary.
         let start = msg!("Start the domU on the host whose disk is sound, then check again.");
         return Some((what, Advice::Do(start)));
     };
@@ -57,8 +59,8 @@ pub(crate) fn report_differing_blocks(
 }
 
 /// The command of DRBD 9 that copies the marked blocks to the other end of a connection.
-pub(crate) fn resync_command(file: &ResourceConfig, connection: &str) -> String {
-    let operand = file.resource_and_host_operand(connection);
+pub(crate) fn resync_command(configured: &ResourceConfig, connection: &str) -> String {
+    let operand = configured.resource_and_host_operand(connection);
     format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
 }
 

@@ -1,6 +1,8 @@
-//! The steps with which the target cleans up its own side when the source reports success. That
-//! takes one request, instead of a snapshot and two batches of steps. If anything is not as it
-//! should be, the target does nothing, and the source decides from what both hosts show.
+//! The steps with which the target cleans up its own side when the source reports success.
+//!
+//! This is a shortcut that takes one request. Without it, the source fetches a snapshot of the
+//! target, decides from what both hosts show, and sends the steps in further requests. That is
+//! still done if anything is not as it should be: the target then has no steps here.
 //!
 //! The file also has the checks of a domU that has arrived: for a crash, and of its disks.
 
@@ -38,7 +40,7 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
     // Only a visitor's arrival is recorded now. At its home that would remove the entry, which has
     // to stay until the source has restored its own options: if the link is cut before that,
-    // `recover` finds the reason in the entry.
+    // the entry tells `recover` that a migration was involved.
     if is_known_visitor(entry, &here.host) {
         steps.push(Action::RecordArrival);
     }
@@ -63,7 +65,8 @@ fn has_arrived_cleanly(here: &DomuSnapshot) -> bool {
 }
 
 /// Whether the domU has crashed on the target between these two snapshots. Depending on `on_crash`
-/// its domain may be gone or started again, and then only the log tells.
+/// its domain may be gone or started again, and then only the log of its `xl` tells. A snapshot has
+/// that in `crash`.
 pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     let reason = after
         .domain_named(DomainNameKind::Plain)
@@ -74,17 +77,17 @@ pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     ) || (after.crash.is_some() && after.crash != before.crash)
 }
 
-/// What is wrong with the disks of a domU that has arrived on `there`: block devices that are not
+/// What is wrong with the disks of a domU that has arrived on `target`: block devices that are not
 /// connected or are missing, and resources that are not Primary.
-pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
-    let (host, mut problems) = (&there.host, Vec::new());
+pub(crate) fn disk_problems(target: &DomuSnapshot) -> Vec<Message> {
+    let (host, mut problems) = (&target.host, Vec::new());
     // An HVM guest without PV drivers never connects its block devices, so it is left out.
-    let domain = there.domain_named(DomainNameKind::Plain);
+    let domain = target.domain_named(DomainNameKind::Plain);
     let domain = domain.filter(|domain| domain.guest_type.as_deref() != Some("hvm"));
     if let Some(blocks) = domain.and_then(|domain| domain.block_devices.as_ref()) {
         let unconnected = blocks.iter().filter(|block| !block.is_connected());
         let unconnected = Message::join(unconnected.map(BlockDevice::describe), ", ");
-        let drbd_disk_count = there.disks.iter().filter(|d| d.resource.is_some()).count();
+        let drbd_disk_count = target.disks.iter().filter(|d| d.resource.is_some()).count();
         let device_count = blocks.len();
         if !unconnected.is_empty() {
             problems.push(msg!(
@@ -101,20 +104,20 @@ pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
             ));
         }
     }
-    for replica in there.replicas.iter().map(|resource| &resource.replica) {
-        if replica.role != Role::Primary && may_use_resource(there, &replica.resource) {
+    for replica in target.replicas.iter().map(|resource| &resource.replica) {
+        if replica.role != Role::Primary && may_use_resource(target, &replica.resource) {
             problems.push(msg!("{} is {} on {}", replica.resource, replica.role, host));
         }
     }
     problems
 }
 
-/// Whether the domU that has arrived on `there` has a disk on this resource, or its disks are not
+/// Whether the domU that has arrived on `target` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
-pub(super) fn may_use_resource(there: &DomuSnapshot, resource: &ResourceName) -> bool {
+pub(super) fn may_use_resource(target: &DomuSnapshot, resource: &ResourceName) -> bool {
     // An empty list rules out no resource either.
-    let are_disks_unknown = there.disks.known().is_none_or(Vec::is_empty);
-    are_disks_unknown || resources_of(&there.disks).contains(&resource)
+    let are_disks_unknown = target.disks.known().is_none_or(Vec::is_empty);
+    are_disks_unknown || resources_of(&target.disks).contains(&resource)
 }
 
 #[cfg(test)]

@@ -77,7 +77,8 @@ pub enum Compression {
     #[default]
     Auto,
     Always,
-    /// The stream stays as `xl` writes it. It is not even cut into frames, as it is otherwise.
+    /// The stream stays as `xl` writes it. Otherwise it is sent in pieces with a header each (see
+    /// [`frames`](crate::core::wire::frames)), even while it is not compressed.
     Never,
 }
 
@@ -112,7 +113,7 @@ impl Rate {
     const UNLIMITED: Rate = Rate(0);
 
     /// The lowest limit. Below this, the last of 64 parallel migrations would wait so long that it
-    /// counts as stalled.
+    /// counts as stalled. That is the most that `--jobs` allows.
     const LOWEST: Rate = Rate(100);
 
     /// An equal share of this rate for each of `count` migrations.
@@ -126,6 +127,9 @@ impl Rate {
 
     /// How long these bytes take at this rate. Zero if it is unlimited.
     pub(crate) fn time_for(self, bytes: usize) -> Duration {
+        if self == Rate::UNLIMITED {
+            return Duration::ZERO;
+        }
         let seconds = bytes as f64 / 1024.0 / f64::from(self.0);
         Duration::try_from_secs_f64(seconds).unwrap_or_default()
     }

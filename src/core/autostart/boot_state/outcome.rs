@@ -1,0 +1,142 @@
+//! The result of checking one domU, and how it is shown.
+//!
+//! Either the domU was started, or the gate's [`Decision`] says why not:
+//!
+//! * `MayStart`: the domU may start. `Wait`: that is not certain yet.
+//! * `Fault`: its config is unusable.
+//! * `Exists`: it is on this host. `Migrated`: the state file says that it is on another.
+//! * `LeftAlone`: a disk is Primary on another host, or the domU was stopped on purpose.
+//!
+//! The last three are *healthy* if no admin is needed: as far as this host knows, the domU runs or
+//! is meant to be down. The *evidence* of an outcome is the message with its reason.
+
+use crate::core::advice::Note;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::message::Message;
+use crate::core::start::Decision;
+use crate::core::stored_note::{as_lines, from_text};
+use crate::core::table_cell::TableCell;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// The result of checking a domU.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StartOutcome {
+    /// Nothing was done.
+    Decided(Decision),
+    /// The domU was started. The text is the evidence from before the start.
+    #[serde(deserialize_with = "from_text")]
+    Started(Message),
+    /// The start was rolled back for this reason, and is tried again later.
+    #[serde(rename = "steppedback", with = "as_lines")]
+    RolledBack(Note),
+    /// `xen-migrate failover` has started the domU, for this reason.
+    #[serde(deserialize_with = "from_text")]
+    Forced(Message),
+}
+
+impl StartOutcome {
+    /// The name in `status --json` and in the metrics.
+    pub fn json_name(&self) -> &'static str {
+        match self {
+            StartOutcome::Decided(decision) => decision.json_name(),
+            StartOutcome::Started(_) => "started",
+            StartOutcome::RolledBack(_) => "wait",
+            StartOutcome::Forced(_) => "forced",
+        }
+    }
+
+    /// Whether the domU needs no admin: as far as this host knows, it runs or is meant to be down.
+    pub fn is_healthy(&self) -> bool {
+        match self {
+            StartOutcome::Decided(decision) => decision.is_healthy(),
+            StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
+            StartOutcome::RolledBack(_) => false,
+        }
+    }
+
+    pub(in crate::core::autostart) fn set_evidence(&mut self, note: Note) {
+        match self {
+            StartOutcome::Decided(decision) => decision.set_evidence(note),
+            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => *reason = note.what,
+            StartOutcome::RolledBack(evidence) => *evidence = note,
+        }
+    }
+
+    pub fn evidence(&self) -> Note {
+        match self {
+            StartOutcome::Decided(decision) => decision.evidence(),
+            StartOutcome::Started(reason) | StartOutcome::Forced(reason) => reason.clone().into(),
+            StartOutcome::RolledBack(evidence) => evidence.clone(),
+        }
+    }
+
+    /// Whether the domU runs on this host in the ordinary way, so that `status` needs to show no
+    /// reason. `Forced` is left out: the reason for a failover is shown.
+    pub(crate) fn runs_here_unforced(&self) -> bool {
+        let exists =
+            matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
+        exists || matches!(self, StartOutcome::Started(_))
+    }
+
+    /// What `status` and `explain` say about the config of this name.
+    pub(crate) fn diagnostic(&self, name: &str) -> Diagnostic {
+        Diagnostic::new(
+            Subject::DomainOrResource(name.to_string()),
+            self.severity(),
+            self.evidence(),
+        )
+    }
+
+    fn severity(&self) -> Severity {
+        match self {
+            _ if self.is_healthy() => Severity::Ok,
+            StartOutcome::RolledBack(_)
+            | StartOutcome::Decided(Decision::Claim(_) | Decision::Wait(_)) => Severity::Warning,
+            _ => Severity::Critical,
+        }
+    }
+
+    /// The STATE column of `status`.
+    pub fn state_cell(&self) -> TableCell {
+        self.severity().color().cell(self.describe_state())
+    }
+
+    fn describe_state(&self) -> Message {
+        let decision = match self {
+            StartOutcome::Started(_) => return msg!("running"),
+            StartOutcome::Forced(_) => return msg!("force-started"),
+            StartOutcome::RolledBack(_) => return msg!("waiting"),
+            StartOutcome::Decided(decision) => decision,
+        };
+        match decision {
+            Decision::Fault(_) => msg!("config error"),
+            Decision::Claim(_) | Decision::Wait(_) => msg!("waiting"),
+            _ if !self.is_healthy() => msg!("not running"),
+            Decision::Exists(_) => msg!("running"),
+            Decision::Migrated(_) => msg!("away"),
+            Decision::Ignored(reason) if reason.is_stopped_on_purpose => msg!("off"),
+            Decision::Ignored(_) => msg!("running on peer"),
+        }
+    }
+
+    /// The text that `start` prints and logs.
+    pub fn describe(&self) -> Message {
+        let (state, evidence) = (self.state_cell().text, self.evidence());
+        match self {
+            StartOutcome::Started(_) => msg!("started"),
+            StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy => {
+                msg!("already running")
+            }
+            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
+                msg!("not started: {}", evidence)
+            }
+            // This evidence is only a place, so the text is "away on beta".
+            StartOutcome::Decided(Decision::Migrated(reason)) if reason.is_healthy => {
+                msg!("{} {}", state, evidence)
+            }
+            _ => msg!("{}: {}", state, evidence),
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Tells the operator how much of the memory a live migration has sent.
+
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::migration::progress::{self, Progress};
+use crate::msg;
+use crate::system::To;
+
+/// Remembers which lines about the progress were printed, so that none is repeated.
+pub(super) struct ProgressLines {
+    /// 0 if the domU has no running domain. No progress is shown then.
+    memory_bytes: u64,
+    /// Up to how many tenths of the memory a line was printed.
+    printed_tenths: u64,
+    /// It was printed that changed memory is being sent again.
+    has_announced_resending: bool,
+}
+
+impl ProgressLines {
+    pub(super) fn new(here: &DomuSnapshot) -> ProgressLines {
+        let memory_mib = here
+            .running_domain()
+            .map_or(0, |running| running.domain.memory);
+        ProgressLines {
+            memory_bytes: memory_mib << 20,
+            printed_tenths: 0,
+            has_announced_resending: false,
+        }
+    }
+
+    /// Shows that `sent_bytes` have been sent so far: on the bar, or else with a line for each
+    /// tenth of the memory.
+    pub(super) fn show(
+        &mut self,
+        context: Context<'_>,
+        here: &DomuSnapshot,
+        progress: &mut Progress<'_>,
+        sent_bytes: u64,
+    ) {
+        let memory_bytes = self.memory_bytes;
+        if memory_bytes == 0 {
+            return;
+        }
+        progress.sent(sent_bytes, memory_bytes);
+
+        let tenths = (sent_bytes * 10 / memory_bytes).min(10);
+        if tenths > self.printed_tenths && progress.needs_lines() {
+            self.printed_tenths = tenths;
+            let now = context.system.clock();
+            let elapsed = now.saturating_sub(progress.copying_since);
+            // An older version that runs `reverse` on the peer draws its bar from this line.
+            let text = msg!(
+                "  {}: {} % of {} MiB, {} MiB/s",
+                here.domu,
+                tenths * 10,
+                memory_bytes >> 20,
+                progress::format_rate(sent_bytes, elapsed.as_secs_f64())
+            );
+            let to = To::Progress {
+                sent_bytes,
+                memory_bytes,
+            };
+            context.console.print_message(to, &text);
+        }
+
+        // Pages that the guest changes meanwhile are sent again, which can take long. The operator
+        // is told so when the bytes exceed the memory by 5 %.
+        let memory_plus_5_percent = memory_bytes / 20 * 21;
+        if !self.has_announced_resending && sent_bytes > memory_plus_5_percent {
+            self.has_announced_resending = true;
+            let (us, domu) = (&here.host, &here.domu);
+            context.step(msg!(
+                "  {}: sending again what {} has changed meanwhile",
+                us,
+                domu
+            ));
+        }
+    }
+}
