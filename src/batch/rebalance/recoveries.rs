@@ -119,8 +119,8 @@ pub(super) fn domus_to_repair(
         else {
             continue;
         };
-        // `recover` is run here only if the repair is all that it has to do. So it does not connect
-        // a standby that is kept as a backup: a StandAlone disk is a problem that `needs_recover`.
+        // A domU with a problem that `needs_recover` is left out. That covers a standby which is
+        // kept StandAlone as a backup, if the resource is the domU's own and not a shared one.
         let has_obstacle = domu
             .problems()
             .iter()

@@ -141,8 +141,8 @@ impl DiskSnapshot {
         !is_elsewhere_too && self.is_writable_disk()
     }
 
-    /// Whether it is an *absent disk*: its path does not exist, but may appear once one of the
-    /// shared resources in `may_be_on` is ready.
+    /// Whether its path does not exist, but may appear once one of the shared resources in
+    /// `may_be_on` is ready. An absent disk without any such resource is not *missing*.
     pub(crate) fn is_missing(&self) -> bool {
         !self.may_be_on.is_empty()
     }
