@@ -63,7 +63,7 @@ pub(crate) fn check<'a>(
     inquiry: &mut StartInquiry,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
-    // A failover has asked the other hosts itself. The gate needs their answers only for a domU on
+    // A failover asks the other hosts itself. The gate needs their answers only for a domU on
     // a shared resource, whose roles do not show where the domU runs.
     let must_ask = !cause.is_failover() || start_needs_all_sharing_hosts(&planned.disks);
     let (answers, host_state) = if must_ask {

@@ -18,7 +18,8 @@ pub enum StartCause {
     Hotplug,
     /// `failover DOMU`: the operator says that the absent hosts are dead, and accepts old data.
     Failover,
-    /// `failover ALL`: the operator says that the absent hosts are dead. Old data is not accepted.
+    /// `failover ALL`: the operator says that the absent hosts are dead. Data that may be old is
+    /// accepted only with `--accept-old-data`.
     FailoverOfHost,
     /// Pacemaker has fenced the absent hosts.
     Fenced,

@@ -5,8 +5,8 @@
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
 //!
-//! A file that cannot be read is not overwritten, except to save a stop mark. Other changes to it
-//! are dropped without an error; see [`update`].
+//! A file that cannot be read is not overwritten, except to save a stop mark. Saving a takeover
+//! fails, and other changes are dropped without an error; see [`update`].
 
 use crate::core::damage::OwnFile;
 use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
