@@ -212,7 +212,7 @@ fn resource_name(name: &str) -> Result<ResourceName, String> {
 }
 
 /// Parses a volume or minor number, which must have no leading zeros. The limit for both is that of
-/// a minor, which has 20 bits in DRBD.
+/// a minor, which has 20 bits in DRBD. A volume has only 16.
 fn number(text: &str) -> Option<u32> {
     let number = text.parse::<u32>().ok().filter(|number| *number < 1 << 20);
     number.filter(|number| number.to_string() == text)

@@ -64,7 +64,7 @@ fn check_host(facts: &HostFacts<'_>, drbd: &DrbdOnHost<'_>, findings: &mut Vec<F
 struct DrbdOnHost<'a> {
     host: &'a HostName,
     inventory: &'a Inventory,
-    /// The part of the inventory that only `check` asks for.
+    /// The part of the inventory with the further facts that `check` needs.
     health: &'a Health,
     /// The resources that are themselves a disk of a domU. A shared resource can be among them, if
     /// a config names its DRBD device directly; [`Self::own_resources`] leaves that out.

@@ -20,8 +20,8 @@ pub(crate) fn full_inventory(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    // Only `check` asks for the health. Older peers expect the domUs' block devices in its
-    // inventory, and `inventory_for_status` leaves those out.
+    // An inventory with the health, as for `check`, is made separately. Older peers expect the
+    // domUs' block devices in it, and `inventory_for_status` leaves those out.
     if scope.health {
         own_inventory::inspect(context, scope, asker)
     } else {

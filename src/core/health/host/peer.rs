@@ -1,7 +1,7 @@
 //! The checks of one peer: that it answers under its name and can connect back, and that its clock
 //! and its software match those of this host.
 //!
-//! `inventory` is the peer's answer, and `health` the part of it that only `check` asks for.
+//! `inventory` is the peer's answer, and `health` the further facts in it that `check` needs.
 
 use super::{count_problems, setup, versions};
 use crate::core::advice::{Advice, Note};

@@ -9,8 +9,8 @@ use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::msg;
 
-/// Reports what is wrong with the host of `inventory`. `health` is the part of its inventory that
-/// only `check` asks for.
+/// Reports what is wrong with the host of `inventory`. `health` is the part of its inventory with
+/// the further facts that `check` needs.
 pub(super) fn check(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
