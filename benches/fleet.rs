@@ -315,7 +315,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         state_entries: vec![],
         table_entries: vec![],
         read_errors: vec![],
-        peers_with_unknown_role: vec![],
+        peers_not_shown_by_kernel: vec![],
         busy_domus: vec![],
         receiving: vec![],
         awaiting_autostart: vec![],

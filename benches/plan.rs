@@ -175,7 +175,7 @@ fn simulate(net: &Net, targets: usize, moves: &[(usize, u64)]) -> f64 {
     let mut streams: Vec<Stream> = Vec::new();
     let mut clock = 0.0;
     loop {
-        while let Some(number) = queues.begin_next() {
+        while let Some(number) = queues.begin_largest() {
             let (target, memory) = moves[number];
             streams.push(Stream {
                 number,

@@ -39,7 +39,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let host_state = session::host_state(context)?;
     let mut domus = candidate_domus(context, &host_state);
     let (all_domus, asker) = (InventoryScope::default(), None);
-    let here = own_inventory::of(context, host_state.clone(), &all_domus, asker)?;
+    let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
     // Ask the other hosts about all domUs too.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = fleet::ask(system, here, &request, &[]);

@@ -213,7 +213,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Lifecycle { domu, request }, Some(peer)) => {
             lifecycle::serve::answer(context, peer, &domu, &request)?
         }
-        (RequestKind::KeepConfig { domu, text }, Some(peer)) => {
+        (RequestKind::TakeConfigInRequest { domu, text }, Some(peer)) => {
             standby::configs::store_from_older_peer(context, peer, &domu, text)?;
             Answer::Ended(0)
         }
@@ -233,7 +233,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
             recover_with_peer(context, peer, &domu)?
         }
         (RequestKind::Recover { domu }, Some(_)) => {
-            exit_code_answer(context, recover::run_for_peer(context, &domu))
+            exit_code_answer(context, recover::recover_if_known(context, &domu))
         }
         // Any known peer may have this host run `reverse`, which makes its usual checks.
         (RequestKind::Reverse { domu }, Some(_)) => {

@@ -19,7 +19,7 @@ use crate::system::{System, To};
 /// Pings `host`, and prints its answer or why there is none.
 pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let system = context.system;
-    let us = own_name_unless_peer(system, host)?;
+    let us = own_name_distinct_from(system, host)?;
     print_ping_line(context, &us);
     if !ssh::has_key(system, &us) {
         let text = msg!("there is no migration key {}", ssh::key_path(&us));
@@ -31,7 +31,7 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
 }
 
 /// The name of this host. Fails if `peer` is this host.
-pub(super) fn own_name_unless_peer(
+pub(super) fn own_name_distinct_from(
     system: &dyn System,
     peer: &HostName,
 ) -> CommandResult<HostName> {

@@ -4,7 +4,7 @@ use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
-use crate::cli::status::{CheckFormat, StatusColumns};
+use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::settings::SettingsFile;
@@ -85,7 +85,7 @@ fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
 /// Runs the verb as a Nagios plugin. `None` without `-o nagios`.
 fn run_as_nagios_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
     let output = match verb {
-        XenMigrateVerb::Status(args) if args.output == Some(StatusColumns::Nagios) => {
+        XenMigrateVerb::Status(args) if args.output == Some(StatusFormat::Nagios) => {
             verb.check_usage().map(|()| nagios::status(context, args))
         }
         XenMigrateVerb::Check(args) if args.output == Some(CheckFormat::Nagios) => {

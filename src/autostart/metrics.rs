@@ -44,7 +44,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
 fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
     // Without names, the status has all domUs.
-    let mut status = LocalStatus::of(context, host_state, &[]).ok()?;
+    let mut status = LocalStatus::from_host_state(context, host_state, &[]).ok()?;
     status.add_capacity(context.system);
     Some(status)
 }
@@ -163,7 +163,7 @@ impl MetricsInput {
         output.metric(
             "xen_drbd_failover_ready",
             "1 if this host could start the domU after the death of the host that runs it.",
-            self.rehearsal.guests.iter().map(|(domu, host)| {
+            self.rehearsal.domus_with_host.iter().map(|(domu, host)| {
                 (
                     labels(&[("domu", domu.as_str()), ("host", host.as_str())]),
                     u8::from(self.rehearsal.survives_host_death(domu)),
@@ -371,7 +371,7 @@ mod tests {
             latest_migration: Some(latest_migration),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
             rehearsal: Rehearsal {
-                guests: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
+                domus_with_host: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
                 ..Rehearsal::default()
             },
             now: Moment(400),

@@ -81,7 +81,7 @@ fn drop_returned_takeovers(context: Context<'_>, boot_state: &mut BootState) {
         && let Ok(configs) = autostart_files::configs(system, &host_state)
     {
         let files = configs.iter().map(|(file, _)| file).collect();
-        boot_state.forget_returned_takeovers(&files);
+        boot_state.forget_ended_takeovers(&files);
     }
 }
 

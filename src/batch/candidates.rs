@@ -19,7 +19,7 @@ pub(super) struct Candidates {
     /// hand, or Pacemaker runs them.
     pub skipped: Vec<BlockedDomu>,
     /// The domUs that have no host to migrate to.
-    pub no_route: Vec<BlockedDomu>,
+    pub blocked_domus: Vec<BlockedDomu>,
     /// Domains that run here and were not selected: the name of each, and why it stays.
     pub unselected_domains: Vec<(String, String)>,
     /// Further lines for `--verbose` and `--dry-run`.
@@ -39,9 +39,10 @@ pub(super) struct DelayedMigration {
 
 impl Candidates {
     /// Plans the migrations, without the `excluded` pairs of a domU and its target.
-    pub(super) fn plan(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
+    pub(super) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut plan = self.planner.plan_without(excluded);
-        plan.blocked_domus.extend(self.no_route.iter().cloned());
+        plan.blocked_domus
+            .extend(self.blocked_domus.iter().cloned());
         plan
     }
 
@@ -54,7 +55,7 @@ impl Candidates {
         given_up: &BTreeSet<(DomuName, HostName)>,
     ) {
         // `plan` may have only first attempts, but a second attempt is still to come as well.
-        let possible = self.plan(given_up).moves;
+        let possible = self.plan_without(given_up).moves;
         let has_timely_move = possible
             .iter()
             .any(|planned| !planned.drawbacks.is_too_slow);
@@ -66,7 +67,11 @@ impl Candidates {
 }
 
 /// A domU that cannot migrate because of one objection to one host.
-pub(super) fn blocked_by(domu: &DomuName, host: &HostName, objection: Objection) -> BlockedDomu {
+pub(super) fn domu_blocked_by(
+    domu: &DomuName,
+    host: &HostName,
+    objection: Objection,
+) -> BlockedDomu {
     BlockedDomu {
         domu: domu.clone(),
         objections: vec![(host.clone(), vec![objection])],

@@ -137,9 +137,9 @@ impl BatchRun<'_> {
     /// Recovers interrupted migrations, and inspects the domUs that still have to leave.
     /// `None`: no such domU is left.
     fn inspect_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
-        self.inspect_here_again()?;
+        self.inspect_here_after_migrations()?;
         if self.recover_interrupted(context).found_interrupted {
-            self.inspect_here_again()?;
+            self.inspect_here_after_migrations()?;
         }
         // The domUs that Pacemaker manages are left to it.
         let managed_externally = ExternallyManagedDomus::read(context.system);
@@ -168,7 +168,7 @@ fn plan_without(
     left_out: &BTreeSet<(DomuName, HostName)>,
     failed: &FailedAttempts,
 ) -> BatchPlan {
-    let mut plan = candidates.plan(left_out);
+    let mut plan = candidates.plan_without(left_out);
     candidates.postpone_too_slow(&mut plan, &failed.given_up());
     plan
 }

@@ -11,8 +11,8 @@
 //! | Certainty | Keeps this host up | A shutdown waits for it |
 //! | --- | --- | --- |
 //! | `Certain` | yes | yes |
-//! | `IfUnaskedHostGoes` | yes | no |
-//! | `IfUnaskedTiebreakerGoes`, `IfSilentHostIsUp` | no, there is only a warning | no |
+//! | `HostNotInspected` | yes | no |
+//! | `TiebreakerNotInspected`, `HostMayBeDown` | no, there is only a warning | no |
 
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
@@ -66,13 +66,13 @@ impl ReasonsToStayUp {
         // doubtful dependent, although it may need this host as much as before.
         self.doubtful_dependents.iter().any(|now| {
             let mut needed_before = earlier.dependents.iter();
-            now.certainty == Certainty::IfSilentHostIsUp
+            now.certainty == Certainty::HostMayBeDown
                 && needed_before.any(|before| before.name == now.name)
         })
     }
 
     /// Whether nothing keeps this host up. There may still be doubtful dependents.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(super) fn allows_going_down(&self) -> bool {
         self.dependents.is_empty() && self.read_errors.is_empty()
     }
 }
@@ -130,7 +130,10 @@ impl BatchRun<'_> {
             return Ok(ReasonsToStayUp::default());
         }
         let reasons = self.current_reasons_to_stay_up();
-        let may_go_down = has_no_domus && reasons.as_ref().is_ok_and(ReasonsToStayUp::is_empty);
+        let may_go_down = has_no_domus
+            && reasons
+                .as_ref()
+                .is_ok_and(ReasonsToStayUp::allows_going_down);
         if !may_go_down {
             shutdown_mark::clear_emptied(context.system);
         }
@@ -145,7 +148,7 @@ impl BatchRun<'_> {
 
     /// Inspects this host again, and then finds the reasons.
     fn refreshed_reasons_to_stay_up(&mut self) -> CommandResult<ReasonsToStayUp> {
-        self.inspect_here_again()?;
+        self.inspect_here_after_migrations()?;
         self.current_reasons_to_stay_up()
     }
 
@@ -226,7 +229,7 @@ impl BatchRun<'_> {
                 .console
                 .print_with_advice(To::Warning, &text, &note.advice, 2);
         }
-        if reasons.is_empty() {
+        if reasons.allows_going_down() {
             self.warn_of_resyncs();
         } else {
             context.err(msg!("WARNING: {} must stay up:", us));

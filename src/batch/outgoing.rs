@@ -3,7 +3,7 @@
 //! The result is the input of the planner: for each domU a [`TargetOption`] for each of its hosts,
 //! with the objections to that host. No domU is migrated here.
 
-use crate::batch::candidates::{Candidates, DelayedMigration, blocked_by};
+use crate::batch::candidates::{Candidates, DelayedMigration, domu_blocked_by};
 use crate::batch::remaining;
 use crate::batch::run::BatchRun;
 use crate::batch::targets;
@@ -97,7 +97,9 @@ impl BatchRun<'_> {
                     hosts,
                     xl_options,
                 }),
-                Err(objection) => candidates.no_route.push(blocked_by(domu, us, objection)),
+                Err(objection) => candidates
+                    .blocked_domus
+                    .push(domu_blocked_by(domu, us, objection)),
             }
         }
         Ok(leaving)
@@ -177,7 +179,7 @@ impl BatchRun<'_> {
             // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
             // itself, and may reboot. At a shutdown such a target is still better than none.
             if args.which.is_all() && !args.shutdown {
-                migration.empties_source = true;
+                migration.is_typed_migrate_all = true;
             }
             let mut option = planner.check_target(&source, &there, &migration);
             option

@@ -5,7 +5,7 @@
 //! Otherwise it finishes the migration or rolls it back. A domU for which that fails is left out
 //! of the plan. A host that shuts down does not wait, and tries the recovery again later.
 
-use crate::batch::candidates::blocked_by;
+use crate::batch::candidates::domu_blocked_by;
 use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
@@ -93,7 +93,7 @@ impl BatchRun<'_> {
             let objection = Objection::new(Check::Interrupted, what, advice);
             recovery
                 .blocked_domus
-                .push(blocked_by(domu, &self.here.host, objection));
+                .push(domu_blocked_by(domu, &self.here.host, objection));
             recovery.unrecovered_domus.push(domu.clone());
         }
         recovery

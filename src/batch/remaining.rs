@@ -19,7 +19,7 @@ pub(super) struct RemainingDomain {
     /// A migration to this host is running.
     pub is_arriving: bool,
     /// `migrate ALL` includes it: it has an entry in the table, is visiting, or was taken over.
-    pub is_selected: bool,
+    pub is_included_in_all: bool,
 }
 
 impl RemainingDomain {
@@ -28,7 +28,7 @@ impl RemainingDomain {
             name: domu.to_string(),
             abnormal_state: None,
             is_arriving: true,
-            is_selected: true,
+            is_included_in_all: true,
         }
     }
 
@@ -52,7 +52,7 @@ pub(super) fn remaining_domains(
     let table = &host_state.table;
     let table_domus = table.entries.iter().map(|entry| entry.domu.clone());
     let mut known_domus: Vec<DomuName> = table_domus.chain(table.faulty_domus()).collect();
-    known_domus.extend(host_state.taken_over(system).keys().cloned());
+    known_domus.extend(host_state.takeovers_in_force(system).keys().cloned());
     let mut found: Vec<RemainingDomain> = Vec::new();
     for domain in &host_state.domains {
         let is_dom0 = domain.id == 0;
@@ -65,7 +65,7 @@ pub(super) fn remaining_domains(
             continue;
         };
         // A domU that `migrate ALL` includes is no stub domain, whatever it is called.
-        if remaining.is_selected || !is_stub_domain(&remaining.name, &host_state.domains) {
+        if remaining.is_included_in_all || !is_stub_domain(&remaining.name, &host_state.domains) {
             found.push(remaining);
         }
     }
@@ -108,9 +108,9 @@ fn classify_domain(
     };
     Some(RemainingDomain {
         name: domain.name.clone(),
-        abnormal_state: (!domain.state.is_executing()).then(|| domain.state.describe()),
+        abnormal_state: (!domain.state.is_executing()).then(|| domain.state.in_english()),
         is_arriving: false,
-        is_selected: state_entries.iter().any(is_visiting_or_migrating)
+        is_included_in_all: state_entries.iter().any(is_visiting_or_migrating)
             || known_domus.iter().any(|domu| domu.as_str() == domain.name),
     })
 }
@@ -125,7 +125,7 @@ pub(super) fn unselected_domains(
     let why = |name: &str| format!("{name} has no entry in {} and stays.", migrate_tab::PATH);
     remaining_domains(system, host_state, except)
         .into_iter()
-        .filter(|remaining| !remaining.is_selected)
+        .filter(|remaining| !remaining.is_included_in_all)
         .map(|remaining| (remaining.name.clone(), why(&remaining.name)))
         .collect()
 }

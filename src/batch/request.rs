@@ -95,6 +95,6 @@ impl BatchRequest<'_> {
     /// [`crate::core::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
     /// not: `xendomains` stops it.
     pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
-        domain.is_selected || !self.is_shutdown()
+        domain.is_included_in_all || !self.is_shutdown()
     }
 }

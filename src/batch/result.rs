@@ -68,7 +68,7 @@ impl BatchResult {
 
     /// Forgets how a domU has ended, because it is tried again. `crashes` stays, so that nothing
     /// more migrates to those targets. `cancelled` stays too.
-    pub(super) fn forget(&mut self, domu: &DomuName) {
+    pub(super) fn forget_for_retry(&mut self, domu: &DomuName) {
         self.exits.retain(|(name, _)| name != domu);
         self.blocked_domus.retain(|blocked| blocked.domu != *domu);
         self.not_begun.retain(|name| name != domu);
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(result.exit(), Exit::PartlyFailed);
         result.exits.clear();
         assert_eq!(result.exit(), Exit::Failed);
-        result.forget(&domu("b"));
+        result.forget_for_retry(&domu("b"));
         assert_eq!(result.exit(), Exit::Done);
     }
 }

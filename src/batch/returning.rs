@@ -15,7 +15,7 @@
 
 mod not_in_state_file;
 
-use crate::batch::candidates::{Candidates, blocked_by};
+use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::run::BatchRun;
 use crate::batch::targets;
 use crate::core::advice::Advice;
@@ -50,12 +50,16 @@ impl DomuSearch {
         let domu = &self.domu;
         if let Some((host, objection)) = self.first_failed_host {
             // It may still be on that host.
-            candidates.no_route.push(blocked_by(domu, &host, objection));
+            candidates
+                .blocked_domus
+                .push(domu_blocked_by(domu, &host, objection));
         } else {
             // All hosts of the trail have answered, and none has it: there is nothing to migrate.
             let what = msg!("no longer on {}", self.last_host);
             let objection = Objection::new(Check::Host, what, reverse_advice(domu));
-            candidates.skipped.push(blocked_by(domu, us, objection));
+            candidates
+                .skipped
+                .push(domu_blocked_by(domu, us, objection));
         }
     }
 }
@@ -91,7 +95,9 @@ impl BatchRun<'_> {
                     let domains = snapshot.describe_domains();
                     let what = msg!("{}, but saved as away on {}", domains, entry.host);
                     let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
-                    candidates.skipped.push(blocked_by(domu, us, objection));
+                    candidates
+                        .skipped
+                        .push(domu_blocked_by(domu, us, objection));
                 }
                 // In the remaining cases the state file does not have it as away.
                 None if snapshot.running_domain().is_some() => {
@@ -105,7 +111,9 @@ impl BatchRun<'_> {
                         msg!("not migrated from here"),
                         where_advice(domu),
                     );
-                    candidates.no_route.push(blocked_by(domu, us, objection));
+                    candidates
+                        .blocked_domus
+                        .push(domu_blocked_by(domu, us, objection));
                 }
             }
         }

@@ -61,7 +61,7 @@ impl<'a> BatchRun<'a> {
     }
 
     /// Updates `here` after migrations were begun. Its failure says that domUs may have moved.
-    pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
+    pub(crate) fn inspect_here_after_migrations(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
         self.here = here.prefetch_for_many_domus(system);

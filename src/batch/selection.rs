@@ -36,7 +36,11 @@ impl BatchRun<'_> {
                 let in_table = table.entries.iter().map(|entry| entry.domu.clone());
                 let with_faulty_entry = table.faulty_domus();
                 let visiting = self.domus_in_state_or_in_flight(MigrationState::Visiting);
-                let taken_over = self.here.taken_over(self.context.system).keys().cloned();
+                let taken_over = self
+                    .here
+                    .takeovers_in_force(self.context.system)
+                    .keys()
+                    .cloned();
                 in_table
                     .chain(with_faulty_entry)
                     .chain(visiting)

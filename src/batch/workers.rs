@@ -31,7 +31,7 @@ impl BatchRun<'_> {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
             // An earlier plan may have tried this domU. How that has ended no longer counts.
-            progress.result.forget(&planned.domu);
+            progress.result.forget_for_retry(&planned.domu);
             self.tried_migrations
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
@@ -167,7 +167,7 @@ impl Dispatcher<'_, '_, '_> {
                 };
                 self.queues.begin_smallest(can_end_in_time)?
             }
-            None => self.queues.begin_next()?,
+            None => self.queues.begin_largest()?,
         };
         let planned = &plan.moves[next];
         self.progress.on_migration_begun(planned);

@@ -105,7 +105,7 @@ pub enum DomuArgument {
 }
 
 /// Parses `ALL` or the name of a domU.
-pub(crate) fn word(text: &str) -> Result<DomuArgument, BadValue> {
+pub(crate) fn all_or_domu(text: &str) -> Result<DomuArgument, BadValue> {
     if text == "ALL" {
         Ok(DomuArgument::All)
     } else {

@@ -79,7 +79,7 @@ pub struct StatusArgs {
     pub fleet: bool,
     /// wide: with DISKS and SINCE; name: names only; nagios: as a monitoring plugin
     #[arg(short, long, value_name = "FORMAT", hide_possible_values = true)]
-    pub output: Option<StatusColumns>,
+    pub output: Option<StatusFormat>,
     /// No header line
     #[arg(short = 'H', long)]
     pub no_header: bool,
@@ -103,7 +103,7 @@ pub struct StatusArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum StatusColumns {
+pub enum StatusFormat {
     Wide,
     Name,
     Nagios,

@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 /// What one survivor tells another about an absent peer of a resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerAbsence {
+pub struct SurvivorView {
     pub resource: ResourceName,
     /// The absent peer.
     pub host: HostName,
@@ -74,7 +74,7 @@ impl AbsentPeer {
     /// This host's proof: the generation since which the peer has been away. It comes from the note
     /// if that still applies, and otherwise from the metadata. The metadata proves nothing unless
     /// every volume has begun a generation without the peer.
-    pub(crate) fn bitmap_uuids_if_ahead(&self) -> Option<BitmapUuids> {
+    pub(crate) fn proof_of_absence(&self) -> Option<BitmapUuids> {
         self.proof_from_note()
             .cloned()
             .or_else(|| BitmapUuids::if_ahead_of_peer(&self.volumes))
@@ -102,12 +102,12 @@ impl AbsentPeer {
 
     /// What this host tells another survivor. `declared_here` is the proof that was saved when the
     /// peer was declared dead on this host, if it was.
-    pub(crate) fn to_peer_absence(&self, declared_here: Option<&BitmapUuids>) -> PeerAbsence {
-        let away_since = self.bitmap_uuids_if_ahead();
+    pub(crate) fn to_survivor_view(&self, declared_here: Option<&BitmapUuids>) -> SurvivorView {
+        let away_since = self.proof_of_absence();
         let matches_declaration = declared_here.is_some() && away_since.as_ref() == declared_here;
         // A note is made only for a proof with which some survivor has declared the peer dead.
         let is_proof_from_note = self.proof_from_note().is_some();
-        PeerAbsence {
+        SurvivorView {
             resource: self.resource.clone(),
             host: self.host.clone(),
             current_uuids: self.current_of_each_volume(),
@@ -119,9 +119,9 @@ impl AbsentPeer {
     /// The note by which this host adopts the proof of a connected survivor, as in step 3 of the
     /// example. `None` if it does not need that proof, or cannot adopt it. `declared_here` is the
     /// proof that was saved when the peer was declared dead on this host, if it was.
-    pub(crate) fn note_from_survivor(
+    pub(crate) fn note_for_adopted_proof(
         &self,
-        their_view: &PeerAbsence,
+        their_view: &SurvivorView,
         declared_here: Option<&BitmapUuids>,
     ) -> Option<RewrittenUuids> {
         let their_proof = their_view.away_since.as_ref()?;
@@ -130,7 +130,7 @@ impl AbsentPeer {
             return None;
         }
         // This host needs nothing if its own proof is that of a declaration, or is the same anyway.
-        let our_view = self.to_peer_absence(declared_here);
+        let our_view = self.to_survivor_view(declared_here);
         if our_view.is_declared_dead || our_view.away_since == their_view.away_since {
             return None;
         }
@@ -151,7 +151,7 @@ impl AbsentPeer {
     /// The promotion has begun a generation without the peer, and so has changed the current UUID.
     /// [`Self::proof_from_note`] may take that for a return of the peer, but here the cause is
     /// known.
-    pub(crate) fn note_after_promotion(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
+    pub(crate) fn renewed_note(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
         let proof = before.proof_from_note()?;
         // The saved note still applies.
         if self.proof_from_note().is_some() {
@@ -188,7 +188,7 @@ impl AbsentPeer {
     }
 }
 
-impl PeerAbsence {
+impl SurvivorView {
     /// Encodes this as one word of a request: `RESOURCE/HOST/CURRENT,…/SINCE,…/true`.
     pub(crate) fn to_request_word(&self) -> String {
         let current = join(&self.current_uuids, ",");
@@ -200,12 +200,12 @@ impl PeerAbsence {
         )
     }
 
-    pub(crate) fn from_request_word(word: &str) -> Option<PeerAbsence> {
+    pub(crate) fn from_request_word(word: &str) -> Option<SurvivorView> {
         let fields: Vec<&str> = word.split('/').collect();
         let [resource, host, current, since, is_declared] = fields[..] else {
             return None;
         };
-        Some(PeerAbsence {
+        Some(SurvivorView {
             resource: resource.parse().ok()?,
             host: host.parse().ok()?,
             current_uuids: parse_uuids(current)?,
@@ -241,41 +241,35 @@ mod tests {
 
     #[test]
     fn two_survivors_vouch_for_each_other_in_turn() {
-        let source = peer(31, 10, None).to_peer_absence(Some(&declared()));
-        let noted = peer(30, 20, None).note_from_survivor(&source, None);
-        let former_target = peer(41, 20, noted).to_peer_absence(None);
-        let noted = peer(40, 30, None).note_from_survivor(&former_target, Some(&declared()));
-        assert_eq!(
-            peer(40, 30, noted).bitmap_uuids_if_ahead(),
-            Some(declared())
-        );
+        let source = peer(31, 10, None).to_survivor_view(Some(&declared()));
+        let noted = peer(30, 20, None).note_for_adopted_proof(&source, None);
+        let former_target = peer(41, 20, noted).to_survivor_view(None);
+        let noted = peer(40, 30, None).note_for_adopted_proof(&former_target, Some(&declared()));
+        assert_eq!(peer(40, 30, noted).proof_of_absence(), Some(declared()));
     }
 
     #[test]
     fn a_return_ends_the_proof_also_if_the_peer_is_lost_again() {
-        let source = peer(30, 10, None).to_peer_absence(Some(&declared()));
+        let source = peer(30, 10, None).to_survivor_view(Some(&declared()));
         for rewritten in [20, 30] {
-            let noted = peer(30, rewritten, None).note_from_survivor(&source, None);
+            let noted = peer(30, rewritten, None).note_for_adopted_proof(&source, None);
             assert_eq!(
-                peer(30, rewritten, noted.clone()).bitmap_uuids_if_ahead(),
+                peer(30, rewritten, noted.clone()).proof_of_absence(),
                 Some(declared())
             );
-            assert_eq!(peer(30, 0, noted.clone()).bitmap_uuids_if_ahead(), None);
-            assert_ne!(
-                peer(40, 30, noted).bitmap_uuids_if_ahead(),
-                Some(declared())
-            );
+            assert_eq!(peer(30, 0, noted.clone()).proof_of_absence(), None);
+            assert_ne!(peer(40, 30, noted).proof_of_absence(), Some(declared()));
         }
     }
 
     #[test]
     fn nothing_is_learnt_from_other_data_or_without_a_declaration() {
         let source = peer(30, 10, None);
-        let told = source.to_peer_absence(Some(&declared()));
-        assert_eq!(peer(40, 30, None).note_from_survivor(&told, None), None);
-        assert_eq!(peer(30, 0, None).note_from_survivor(&told, None), None);
+        let told = source.to_survivor_view(Some(&declared()));
+        assert_eq!(peer(40, 30, None).note_for_adopted_proof(&told, None), None);
+        assert_eq!(peer(30, 0, None).note_for_adopted_proof(&told, None), None);
         assert_eq!(
-            peer(30, 20, None).note_from_survivor(&source.to_peer_absence(None), None),
+            peer(30, 20, None).note_for_adopted_proof(&source.to_survivor_view(None), None),
             None
         );
     }
@@ -283,12 +277,12 @@ mod tests {
     #[test]
     fn a_word_is_read_as_it_was_written() {
         for bitmap in [0, 10] {
-            let absence = peer(u64::MAX, bitmap, None).to_peer_absence(Some(&declared()));
+            let absence = peer(u64::MAX, bitmap, None).to_survivor_view(Some(&declared()));
             assert_eq!(
-                PeerAbsence::from_request_word(&absence.to_request_word()),
+                SurvivorView::from_request_word(&absence.to_request_word()),
                 Some(absence)
             );
         }
-        assert_eq!(PeerAbsence::from_request_word("web/alpha//10/true"), None);
+        assert_eq!(SurvivorView::from_request_word("web/alpha//10/true"), None);
     }
 }

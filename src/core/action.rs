@@ -50,7 +50,7 @@ pub enum Action {
     /// On the target: save that the domU has arrived.
     RecordArrival,
     /// On the target: remove the entry of `ExpectIncoming`.
-    CancelIncoming,
+    EndArrivalOrVisit,
 
     // DRBD.
     /// Allow two Primaries, and set fencing, so that DRBD does not promote while the peer is
@@ -140,7 +140,7 @@ impl Action {
             Action::Unpause { id } => format!("unpause={id}"),
             Action::StopReceiver => "end-receiving".into(),
             Action::RecordArrival => "arrived".into(),
-            Action::CancelIncoming => "release".into(),
+            Action::EndArrivalOrVisit => "release".into(),
             Action::WriteStateEntry(_)
             | Action::RemoveStateEntry
             | Action::SendDomu(_)
@@ -155,7 +155,7 @@ impl Action {
             return match word {
                 "end-receiving" => Some(Action::StopReceiver),
                 "arrived" => Some(Action::RecordArrival),
-                "release" => Some(Action::CancelIncoming),
+                "release" => Some(Action::EndArrivalOrVisit),
                 _ => None,
             };
         };
@@ -207,7 +207,9 @@ impl Action {
             },
             Action::ExpectIncoming { .. } => msg!("saving migration state"),
             Action::RecordArrival => msg!("saving that the domU has arrived"),
-            Action::RemoveStateEntry | Action::CancelIncoming => msg!("clearing migration state"),
+            Action::RemoveStateEntry | Action::EndArrivalOrVisit => {
+                msg!("clearing migration state")
+            }
             Action::AllowTwoPrimaries(r) => msg!("enabling dual-primary mode on {}", r),
             Action::DisconnectThirdHosts(r) => {
                 msg!("disconnecting {} from the hosts that are away", r)
@@ -302,7 +304,7 @@ mod tests {
             Action::AdoptIncoming { id: 7 },
             Action::Unpause { id: 7 },
             Action::RecordArrival,
-            Action::CancelIncoming,
+            Action::EndArrivalOrVisit,
         ] {
             assert_eq!(
                 Action::from_request_word(&action.to_request_word().unwrap()),

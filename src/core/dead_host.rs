@@ -79,7 +79,7 @@ impl BitmapUuids {
 
 /// The declaration about one host for one disk, and the metadata of that disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeadPeer {
+pub struct DiskDeclaration {
     pub resource: ResourceName,
     pub host: HostName,
     /// The UUIDs when the host was declared dead.
@@ -89,7 +89,7 @@ pub struct DeadPeer {
     pub uuids_now: Option<BitmapUuids>,
 }
 
-impl DeadPeer {
+impl DiskDeclaration {
     /// Checks that the declaration still counts for this disk. The error says why it does not.
     pub fn check_still_counts(&self) -> Result<(), Message> {
         if self.uuids_now.as_ref() == Some(&self.uuids_at_declaration) {
@@ -113,7 +113,7 @@ mod tests {
     }
 
     fn counts(now: &[(u64, u64)]) -> bool {
-        let peer = DeadPeer {
+        let peer = DiskDeclaration {
             resource: "r0".parse().unwrap(),
             host: "beta".parse().unwrap(),
             uuids_at_declaration: uuids(&[(0x21, 0x11), (0x41, 0x30)]).unwrap(),

@@ -73,7 +73,7 @@ pub enum Event {
         domu: Option<DomuName>,
         /// The stream that it is meant for: `out` for the result, `err` for progress and errors.
         #[serde(rename = "to")]
-        to: String,
+        stream: String,
         text: String,
         /// Worth reading although the migration succeeded.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -186,7 +186,7 @@ mod tests {
             Event::HandedOver { domu: domu.clone() },
             Event::Text {
                 domu: None,
-                to: "err".into(),
+                stream: "err".into(),
                 text: "a \"b\"\n".into(),
                 warning: false,
                 step: false,
@@ -194,7 +194,7 @@ mod tests {
             },
             Event::Text {
                 domu: Some(domu.clone()),
-                to: "out".into(),
+                stream: "out".into(),
                 text: String::new(),
                 warning: true,
                 step: true,
@@ -206,7 +206,7 @@ mod tests {
         assert!(
             Event::Text {
                 domu: None,
-                to: "err".into(),
+                stream: "err".into(),
                 text: "x".into(),
                 warning: false,
                 step: false,

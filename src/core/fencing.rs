@@ -34,7 +34,7 @@ pub(crate) enum FenceExit {
     /// This host goes on, because the peer says that its data is outdated.
     PeerOutdated = 4,
     /// This host goes on, although the peer may be up. DRBD treats the peer's data as outdated.
-    PeerDown = 5,
+    PeerUnreachable = 5,
     /// The peer goes on, and the data here is outdated.
     OutdatedHere = 6,
     /// This host goes on, because the cluster shows that the peer is down.
@@ -199,14 +199,14 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
 /// The next step of a Primary with UpToDate disks, whose peer is silent or has data that is as
 /// good. The peer's data decides nothing then, so the cluster does.
 fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
-    use FenceExit::{PeerDown, Unknown};
+    use FenceExit::{PeerUnreachable, Unknown};
     use FenceStep::{Answer, Wait};
     match lost.cluster {
         // This is the one case that needs no proof. Without a cluster nobody will fence the peer,
         // and `Unknown` would freeze the guest until the peer is back. So its writes are resumed,
         // as `resource-only` would have let them go on. docs/pacemaker.md advises that policy for
         // hosts without a cluster.
-        ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
+        ClusterView::NoCluster if lost.is_suspended => Answer(PeerUnreachable),
         // Writes that are not suspended go on with any answer.
         ClusterView::NoCluster => Answer(Unknown),
         // Without a quorum here, the other hosts may start the domU. So this one never goes on.
@@ -246,7 +246,7 @@ fn next_step_if_peer_may_be_up(lost: &LostPeer, peer: PeerInCluster) -> FenceSte
     match lost.outdated_note_age {
         None => FenceStep::NotePeerOutdated,
         Some(age) if age < TIME_TO_SPREAD => FenceStep::Wait,
-        Some(_) => FenceStep::Answer(FenceExit::PeerDown),
+        Some(_) => FenceStep::Answer(FenceExit::PeerUnreachable),
     }
 }
 
@@ -315,7 +315,7 @@ mod tests {
             let peer_goes_on =
                 matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
             match step {
-                FenceStep::Answer(FenceExit::PeerDown) => {
+                FenceStep::Answer(FenceExit::PeerUnreachable) => {
                     let is_noted = has_quorum && lost.outdated_note_age == Some(TIME_TO_SPREAD);
                     let no_cluster = lost.cluster == ClusterView::NoCluster && lost.is_suspended;
                     assert!(lost.is_primary && (is_noted || no_cluster), "{lost:?}");
@@ -387,15 +387,15 @@ mod tests {
             (outdated, Quorum(Online), (FenceExit::PeerOutdated, 0)),
             (outdated, Unknown, (FenceExit::PeerOutdated, 0)),
             (None, Quorum(Down), (FenceExit::PeerFenced, 1)),
-            (None, Quorum(Online), (FenceExit::PeerDown, 30)),
+            (None, Quorum(Online), (FenceExit::PeerUnreachable, 30)),
             (
                 Some(DataState::Good),
                 Quorum(Online),
-                (FenceExit::PeerDown, 30),
+                (FenceExit::PeerUnreachable, 30),
             ),
-            (None, Quorum(Unclear), (FenceExit::PeerDown, 310)),
+            (None, Quorum(Unclear), (FenceExit::PeerUnreachable, 310)),
             (None, Unknown, (FenceExit::Unknown, 300)),
-            (None, NoCluster, (FenceExit::PeerDown, 0)),
+            (None, NoCluster, (FenceExit::PeerUnreachable, 0)),
             (
                 Some(DataState::Primary),
                 NoCluster,

@@ -88,7 +88,7 @@ macro_rules! msg {
 }
 
 /// The number of `{}` in a sentence.
-pub const fn places(sentence: &str) -> usize {
+pub const fn placeholder_count(sentence: &str) -> usize {
     let text = sentence.as_bytes();
     let (mut at, mut count) = (0, 0);
     while at + 1 < text.len() {

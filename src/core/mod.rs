@@ -91,7 +91,7 @@
 //! * **declared dead**: an operator has said so in a failover, and the **declaration** is saved
 //!   (`DeadHost`). It **covers** the disks that it names, and on a shared resource only the domUs
 //!   that it names. It **counts** for a covered disk only while that has the bitmap UUIDs of then
-//!   (`DeadPeer::check_still_counts`). Any sign of life of the host ends it.
+//!   (`DiskDeclaration::check_still_counts`). Any sign of life of the host ends it.
 //! * **survivors**: the hosts with a disk of a resource that are still connected while another is
 //!   absent.
 //! * **round**, in `xen-drbd-auto`: one check of all domUs. Its results are kept in the **boot

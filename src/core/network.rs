@@ -148,7 +148,7 @@ fn uplink_of(bridges: &Bridges, name: &str) -> Uplink {
 }
 
 /// The settings of the target's bridges that interrupt a domU's network, or a part of it.
-pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note> {
+pub(crate) fn bridge_warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note> {
     let (from, to) = (&source.host, &target.host);
     let mut notes = Vec::new();
     for name in &source.bridges_used {

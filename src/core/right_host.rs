@@ -95,7 +95,7 @@ impl TypedCommand {
     fn right_host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
         let running_host = match domu.current_host() {
             Some(current) => Some(current.host),
-            None if domu.is_shown_by_drbd() => domu.location.host(),
+            None if domu.is_shown_running_by_drbd() => domu.location.host(),
             None => None,
         };
         let home = answering_home(domu).map(|on| on.host);
@@ -147,7 +147,7 @@ impl TypedCommand {
         let home = answering_home(domu)?;
         match self.intent {
             // If the home is in maintenance, the advice adds that this has to end first.
-            CommandIntent::Reverse => Some(home.how_to_receive(self.as_typed().as_fix())),
+            CommandIntent::Reverse => Some(home.advice_to_bring_here(self.as_typed().as_fix())),
             // The start would fail at a home that has no config. The advice is to put one there.
             CommandIntent::Start if !home.has_config && domu.current_host().is_none() => {
                 Some(home.how_to_start(&domu.name))
@@ -211,7 +211,7 @@ fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     }
     // No host has answered that it runs the domU or is its home, so only weaker signs are left.
     let host = *domu.host_column().first()?;
-    if domu.is_shown_by_drbd() {
+    if domu.is_shown_running_by_drbd() {
         return Some(runs_elsewhere_message(name, host));
     }
     Some(msg!("{} is not here. It may be on {}.", name, host))

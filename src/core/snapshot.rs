@@ -24,7 +24,7 @@ mod domains;
 mod fetch;
 
 pub use config::{ConfigRequirements, ConfigSnapshot};
-pub use disks::{DiskSnapshot, Promoter, ResourceSnapshot, resources_of};
+pub use disks::{DiskSnapshot, Promoter, ResourceSnapshot, own_resources_of};
 pub(crate) use domains::domain_name_kind;
 pub use domains::{Crash, DomainNameKind, DomainSnapshot};
 pub(crate) use fetch::may_fetch_by_files;
@@ -110,7 +110,7 @@ pub struct DomuSnapshot {
     // What a migration of the domU depends on: DRBD, the config and the network.
     /// The version of DRBD, if it is known.
     #[serde(rename = "generation")]
-    pub major_version: Option<DrbdVersion>,
+    pub drbd_version: Option<DrbdVersion>,
     /// The domU's config file. `None`: the host has none.
     #[serde(default)]
     pub config: IfRequested<Option<ConfigSnapshot>>,
@@ -148,7 +148,7 @@ pub struct DomuSnapshot {
     pub table_hosts: Option<Vec<HostName>>,
     /// The process that holds the domU's lock.
     #[serde(rename = "busy")]
-    pub locked_by: Option<LockHolder>,
+    pub domu_lock_holder: Option<LockHolder>,
     /// The process that receives the domU.
     #[serde(rename = "receiving")]
     pub receive_lock_holder: Option<LockHolder>,

@@ -84,7 +84,7 @@ impl DomainState {
     }
 
     /// The state in English. [`Self::to_message`] gives it in a form that can be translated.
-    pub fn describe(&self) -> &'static str {
+    pub fn in_english(&self) -> &'static str {
         if self.dying {
             return "dying";
         }
@@ -101,7 +101,7 @@ impl DomainState {
     }
 
     pub(crate) fn to_message(&self) -> Message {
-        Message::sentence(self.describe(), vec![])
+        Message::sentence(self.in_english(), vec![])
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) const SAVE_SETTING: &str = "XENDOMAINS_SAVE";
 pub(crate) const AUTO_SETTING: &str = "XENDOMAINS_AUTO";
 
 /// The setting with the options of a last `xl shutdown`. If it is empty, that is left out.
-pub(crate) const SHUTDOWN_ALL: &str = "XENDOMAINS_SHUTDOWN_ALL";
+pub(crate) const SHUTDOWN_ALL_SETTING: &str = "XENDOMAINS_SHUTDOWN_ALL";
 
 /// The folder of the administrator's scripts that OpenRC runs at boot and at shutdown.
 pub(crate) const OPENRC_LOCAL: &str = "/etc/local.d";
@@ -58,7 +58,7 @@ pub(crate) struct StopSettings<'a> {
     pub auto_only: Option<&'a str>,
     /// `XENDOMAINS_SHUTDOWN`: the options of `xl shutdown` for each domU. Empty: it is not run.
     pub shutdown: Option<&'a str>,
-    /// See [`SHUTDOWN_ALL`].
+    /// See [`SHUTDOWN_ALL_SETTING`].
     pub shutdown_all: Option<&'a str>,
 }
 
@@ -81,7 +81,7 @@ impl NoShutdownReason {
                 Advice::Fix(command.clone()),
             ),
             NoShutdownReason::Settings(file) => {
-                let setting = format!("{SHUTDOWN_ALL}=\"-a -w\"");
+                let setting = format!("{SHUTDOWN_ALL_SETTING}=\"-a -w\"");
                 (left_out, Advice::Do(msg!("Set {} in {}.", setting, file)))
             }
             NoShutdownReason::OpenRc => {

@@ -36,7 +36,7 @@ pub enum DrbdFailureKind {
 
 impl DrbdCommandError {
     /// The error of a command that could not be started, or did not end in time.
-    pub(crate) fn not_run(error: &CallError) -> DrbdCommandError {
+    pub(crate) fn from_call_error(error: &CallError) -> DrbdCommandError {
         let detail = match error {
             CallError::TimedOut { detail, .. } => lines(detail),
             _ => vec![],

@@ -19,7 +19,7 @@ const TWO_PRIMARIES_IN_FILE: bool = false;
 /// Gives the text to every parser. The results are ignored: only a panic fails the test.
 fn read_by_all(text: &str) {
     Events2State::parse(text).replicas();
-    let _ = proc_drbd::major_version(text);
+    let _ = proc_drbd::version_of_module(text);
     let _ = proc_drbd::version_of_tool(text);
     let _ = dump_xml::parse_dump(text, "alpha");
     if let Ok(minors) = proc_drbd::minors(text) {

@@ -63,7 +63,7 @@ const PROC_DRBD: &str = "/proc/drbd";
 /// installed and not loaded. Neither loads the module.
 pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
     if let Some(text) = proc_drbd(system)? {
-        return match proc_drbd::major_version(&text) {
+        return match proc_drbd::version_of_module(&text) {
             Some(major_version) => Ok(Some(major_version)),
             None => Err(not_understood(PROC_DRBD, "there is no version line")),
         };
@@ -339,7 +339,7 @@ pub(crate) fn change_options(
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
     /// The resource as drbd.conf has it.
-    pub file: &'a ResourceConfig,
+    pub configured: &'a ResourceConfig,
     pub peer: &'a Peer,
 }
 
@@ -366,16 +366,16 @@ impl PeerConnection<'_> {
         // A disconnect must not end the other connections. So it names this one whenever that has a
         // name, even with `floating` sections, where a connect names only the resource.
         let target = if self.peer.is_named() {
-            self.file.resource_and_host_operand(&self.peer.name)
+            self.configured.resource_and_host_operand(&self.peer.name)
         } else {
-            self.file.resource.to_string()
+            self.configured.resource.to_string()
         };
         run_drbdadm(system, &["disconnect", &target], CHANGE_TIMEOUT)
     }
 
     /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
     pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        let target = self.file.resource_and_host_operand(&self.peer.name);
+        let target = self.configured.resource_and_host_operand(&self.peer.name);
         run_drbdadm(
             system,
             &["invalidate-remote", "--reset-bitmap=no", &target],
@@ -404,7 +404,7 @@ impl PeerConnection<'_> {
 
     /// The operand with which `drbdadm connect` is told this connection.
     fn connect_operand(&self) -> String {
-        self.file.connect_operand(self.peer)
+        self.configured.connect_operand(self.peer)
     }
 }
 
@@ -419,7 +419,7 @@ fn run_drbdadm(
 /// Runs a command that changes something, and turns its failure into a [`DrbdCommandError`].
 fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
     let output = system.run(call);
-    let output = output.map_err(|error| DrbdCommandError::not_run(&error))?;
+    let output = output.map_err(|error| DrbdCommandError::from_call_error(&error))?;
     command_error::check_output(call, &output)
 }
 

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 ///
 /// The number decides, as it does for the tools: `(compat 8.4)` after it only tells how the module
 /// was built.
-pub(crate) fn major_version(text: &str) -> Option<DrbdVersion> {
+pub(crate) fn version_of_module(text: &str) -> Option<DrbdVersion> {
     let version = version_line(text)?.split_whitespace().next()?;
     let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
     let major = numbers.next().flatten()?;
@@ -301,10 +301,10 @@ mod tests {
             ("proc-drbd-9.3.3-compat-8.4.txt", DrbdVersion::V9),
             ("proc-drbd-8.4.11-core-9.txt", DrbdVersion::V84),
         ] {
-            assert_eq!(major_version(&recorded(name)), Some(expected), "{name}");
+            assert_eq!(version_of_module(&recorded(name)), Some(expected), "{name}");
         }
-        assert_eq!(major_version(""), None);
-        assert_eq!(major_version("version: nine\n"), None);
+        assert_eq!(version_of_module(""), None);
+        assert_eq!(version_of_module("version: nine\n"), None);
     }
 
     #[test]

@@ -297,9 +297,12 @@ fn the_commands_say_what_they_should() {
     for name in [UNNAMED_PEER, "beta"] {
         let peer = &fixtures::healthy("r0", name).peers[0];
         let permit = may_connect(&end, &end, ConnectIntent::KeepBothSides).unwrap();
-        PeerConnection { file, peer }
-            .connect(&system, permit)
-            .unwrap();
+        PeerConnection {
+            configured: file,
+            peer,
+        }
+        .connect(&system, permit)
+        .unwrap();
     }
     let calls = system.calls();
     let calls = calls.iter().map(|call| (call.to_string(), call.limit));

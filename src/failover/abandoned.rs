@@ -40,7 +40,7 @@ pub(super) fn record_abandoned_data(
 /// Removes the notes on all hosts, after the domU was started here on the old data.
 pub(super) fn accept_old_data_on_all_hosts(context: Context<'_>, in_fleet: &Domu<'_>) {
     let (us, domu) = (in_fleet.here().host, &in_fleet.name);
-    if let Err(why) = domu_notes::accept_old_data(context.system, domu) {
+    if let Err(why) = domu_notes::forget_all_abandoned_data(context.system, domu) {
         context.warn(msg!("Warning: {}", why));
     }
     // The first host is this one.

@@ -233,7 +233,7 @@ fn begin_data_generations(
     let planned = single::find_config(context, &host_state, domu)?;
     let wanted = WantedStart {
         planned: &planned,
-        cause: StartCause::FailoverOfHost,
+        cause: StartCause::FailoverAll,
         trust_quorum: false,
     };
     let inquiry =

@@ -46,7 +46,7 @@ impl CheckedFailover<'_> {
     /// Whether a resource may be used only because its absent hosts are said to be dead. That is
     /// not so if DRBD itself shows that no other host uses the disks.
     pub(super) fn relies_on_dead_hosts(&self) -> bool {
-        !self.plan.forced_resources.is_empty()
+        !self.plan.dead_peer_resources.is_empty()
     }
 
     /// Finds the disks that have old data, by the notes here and on the hosts that have answered.
@@ -105,14 +105,14 @@ pub(super) fn local_facts(
     let mut disks_ahead_of_absent_hosts = Vec::new();
     if !check.wanted.cause.is_for_cluster() {
         for name in &disks {
-            if check.host_state.drbd.has_newest_data(system, name) {
+            if check.host_state.drbd.is_consistent_but_newest(system, name) {
                 disks_ahead_of_absent_hosts.push(name.clone());
             }
         }
     }
     LocalFacts {
         disks,
-        disks_ahead_of_absent_hosts,
+        consistent_but_newest_disks: disks_ahead_of_absent_hosts,
         accepts_old_data: args.accept_old_data,
         permit: check.permit.clone(),
     }
@@ -168,7 +168,7 @@ fn ask_hosts(
     let request = FleetRequest {
         scopes: vec![InventoryScope {
             domus: vec![(snapshot.domu.clone(), resources)],
-            health: false,
+            includes_health: false,
         }],
         // Even a login that is refused shows that a host is not dead.
         without_key: WithoutKey::ConnectAnyway,

@@ -81,7 +81,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             // `failover ALL` runs a process for each domU, and marks it with this hidden option.
             let is_part_of_failover_all = args.only_up_to_date;
             let cause = if is_part_of_failover_all {
-                StartCause::FailoverOfHost
+                StartCause::FailoverAll
             } else {
                 StartCause::Failover
             };
@@ -116,7 +116,7 @@ fn warn_of_maintenance(context: Context<'_>) {
 /// operator can start the domU.
 fn refuse_if_clustered(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
     let system = context.system;
-    let is_clustered = conflicts::cluster_resource(system, domu).is_some();
+    let is_clustered = conflicts::pacemaker_resource_of(system, domu).is_some();
     if !is_clustered || !cluster_status::is_running(system) {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 //! starts the domU, and records that it runs here.
 //!
 //! It runs for `failover DOMU`, for each domU of a `failover ALL`, and for Pacemaker after fencing.
-//! The [`StartCause`] tells these apart: it is `Failover`, `FailoverOfHost` or `Fenced`.
+//! The [`StartCause`] tells these apart: it is `Failover`, `FailoverAll` or `Fenced`.
 //!
 //! This file has the order of the steps. `facts.rs` makes the checks, and `start.rs` the start.
 //! Of the submodules, `output` prints, `records` saves where the domU runs and which hosts are
@@ -106,7 +106,7 @@ fn attempt_failover(
 ) -> CommandResult<AttemptEnd> {
     let system = context.system;
     // In a `failover ALL`, a queue keeps the order in which the domUs start.
-    let is_part_of_failover_all = cause == StartCause::FailoverOfHost;
+    let is_part_of_failover_all = cause == StartCause::FailoverAll;
     let queue_place = is_part_of_failover_all.then(|| QueuePlace::join(context, domu, &args.after));
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;

@@ -92,7 +92,10 @@ fn report_down_resources(
 /// by its address. That peer may be the dead host, or one that still runs the domU.
 fn report_floating_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
     let mut may_be_down = false;
-    for domu in domus.iter().filter(|domu| domu.may_be_orphan_of(dead)) {
+    for domu in domus
+        .iter()
+        .filter(|domu| domu.may_be_orphan_of_floating_peer(dead))
+    {
         let text = msg!(
             "{} may be down, and is not started: drbd.conf does not name the other host of its disk",
             domu.name

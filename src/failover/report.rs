@@ -18,7 +18,7 @@ mod commands;
 mod not_started;
 
 pub(super) use not_started::{
-    print_pacemaker_domus, print_possibly_stale_domus, print_remaining_orphans,
+    print_domus_with_maybe_old_data, print_pacemaker_domus, print_remaining_orphans,
 };
 
 use super::by_lists;
@@ -28,7 +28,7 @@ use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::failover::{
-    Declaration, async_protocol_warning, mutual_failover_warning, quorum_warning,
+    Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
 use crate::core::fleet::{Fleet, Orphan, Orphans};
@@ -116,12 +116,12 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
 /// Warns of the domUs that are left down, and whose disks here the failover will put ahead of the
 /// dead hosts. Whatever such a domU has written there while DRBD was disconnected is then lost.
 fn warn_of_domus_that_may_lose_writes(context: Context<'_>, declaration: &Declaration) {
-    if declaration.possibly_stale_domus.is_empty() {
+    if declaration.domus_that_may_lose_writes.is_empty() {
         return;
     }
     context.warn(msg!(
         "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
-        join(&declaration.possibly_stale_domus, ", "),
+        join(&declaration.domus_that_may_lose_writes, ", "),
         join(&declaration.hosts, ", ")
     ));
 }
@@ -193,7 +193,7 @@ pub(super) fn print_risks(
         context.console.print_message(To::Err, &text);
         context
             .console
-            .print_message(To::Err, &mutual_failover_warning());
+            .print_message(To::Err, &dead_host_went_on_warning());
     }
 }
 

@@ -100,7 +100,7 @@ fn would_wait_for_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
 /// The domUs that run on a host that answers. Those that a running Pacemaker manages are left out:
 /// it has its own rules for absent hosts, and needs no declaration.
 fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
-    let pacemaker_domus = ExternallyManagedDomus::started_after_fencing(context.system);
+    let pacemaker_domus = ExternallyManagedDomus::of_running_pacemaker(context.system);
     let mut domus = fleet.domus();
     domus.retain(|domu| domu.current_host().is_some() && !pacemaker_domus.contains(&domu.name));
     domus

@@ -98,7 +98,7 @@ impl SilenceCheck {
     ) -> SilenceCheck {
         // The forced resources are those that may be used only because their absent hosts are said
         // to be dead. Without any, the start does not rely on that, and no host has to be checked.
-        let dead_hosts = if plan.forced_resources.is_empty() {
+        let dead_hosts = if plan.dead_peer_resources.is_empty() {
             Vec::new()
         } else {
             plan.dead_hosts.clone()

@@ -126,10 +126,11 @@ fn wait_for_possible_reboot(
     plan: &FailoverPlan,
 ) -> CommandResult<()> {
     // The resources of dead peers are left out: a dead host reboots no guest.
-    let mut with_live_peers = here
-        .replicas
-        .iter()
-        .filter(|resource| !plan.forced_resources.contains(&resource.replica.resource));
+    let mut with_live_peers = here.replicas.iter().filter(|resource| {
+        !plan
+            .dead_peer_resources
+            .contains(&resource.replica.resource)
+    });
     let allows_second_primary =
         with_live_peers.any(|resource| resource.configured.options.two_primaries);
     // On a shared resource only the peer's toolstack can show the guest, and xend does not while it

@@ -71,7 +71,7 @@ fn start_orphans(
     // The findings also name the domUs that may be down although they are not in the selection, as
     // when another host has not answered. With such an overlooked domU the command is no success.
     let has_overlooked = report::print_findings(context, args, &selection);
-    let exit = if orphans.is_empty() && selection.pacemaker_orphans.is_empty() {
+    let exit = if orphans.has_no_wanted_domu() && selection.pacemaker_orphans.has_no_wanted_domu() {
         report::print_nothing_to_start(context, &selection, has_overlooked);
         declaration::declare_if_confirmed(context, args, &fleet.here.host, declaration)
     } else {

@@ -41,7 +41,7 @@ const NO_ASKER: Option<&HostName> = None;
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
     let scope = InventoryScope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
-        health: false,
+        includes_health: false,
     };
     let here = local::full_inventory(context, &scope, NO_ASKER)?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
@@ -88,14 +88,14 @@ pub(crate) fn ask_for_snapshots(
     let resources = snapshot.resources().cloned().collect();
     let scope = InventoryScope {
         domus: vec![(snapshot.domu.clone(), resources)],
-        health: false,
+        includes_health: false,
     };
-    let mut here = own_inventory::of(context, host_state.clone(), &scope, NO_ASKER)?;
+    let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope, NO_ASKER)?;
     here.snapshots = vec![snapshot.clone()];
     // A plain inventory has a snapshot of a domU only if there is something unusual about it. With
     // `health`, which asks for all that `check` needs, every release sends one.
     let scope_for_others = InventoryScope {
-        health: true,
+        includes_health: true,
         ..scope
     };
     let request = FleetRequest {
@@ -181,7 +181,7 @@ fn note_old_data(system: &dyn System, fleet: &Fleet) {
         for old in &there.old_data {
             let has_disk = fleet.here.replica(&old.resource).is_some();
             if has_disk && fleet.here.config(&there.domu).is_some() {
-                domu_notes::note_old_data(system, &there.domu, old);
+                domu_notes::save_reported_abandoned_data(system, &there.domu, old);
             }
         }
     }

@@ -24,7 +24,7 @@ pub(crate) fn dependents(
     if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
-    let here = own_inventory::of(
+    let here = own_inventory::from_host_state(
         context,
         host_state.clone(),
         &InventoryScope::default(),
@@ -55,7 +55,7 @@ pub(super) fn facts<'a>(
 ) -> DependencyFacts<'a> {
     DependencyFacts {
         replicas: &host_state.drbd.replicas,
-        files: &host_state.drbd.conf.resources,
+        configured: &host_state.drbd.conf.resources,
         planned_uses,
         fleet: None,
     }

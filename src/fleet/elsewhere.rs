@@ -45,7 +45,7 @@ pub(crate) fn advice_at_home(
     command: Advice,
 ) -> Advice {
     let advice = ask_home(context, domu, home, |on_host| {
-        on_host.how_to_receive(command.clone())
+        on_host.advice_to_bring_here(command.clone())
     });
     advice.unwrap_or_else(|| command.on(home))
 }

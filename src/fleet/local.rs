@@ -48,12 +48,12 @@ impl LocalStatus {
         named: &[DomuName],
     ) -> Result<LocalStatus, InspectError> {
         inspect_when_settled(context, |host_state| {
-            LocalStatus::of(context, host_state, named)
+            LocalStatus::from_host_state(context, host_state, named)
         })
     }
 
     /// Like `inspect`, from a [`HostState`] that was read before, and so without waiting.
-    pub(crate) fn of(
+    pub(crate) fn from_host_state(
         context: Context<'_>,
         host_state: HostState,
         named: &[DomuName],
@@ -81,7 +81,8 @@ impl LocalStatus {
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         let asker = None;
-        let mut inventory = own_inventory::of(context, host_state.clone(), scope, asker)?;
+        let mut inventory =
+            own_inventory::from_host_state(context, host_state.clone(), scope, asker)?;
         // On a shared resource DRBD's roles do not show who uses a disk, so the users are listed.
         if host_state.has_shared_guests(context.system) {
             inventory.disk_users = host_state.disk_users(context.system).to_vec();
@@ -132,7 +133,7 @@ impl LocalStatus {
 
     /// If there is no domU to list, as on the first day, this note names the configs in the boot
     /// folder whose domUs have no domain here and have not moved elsewhere.
-    pub(crate) fn note_of_unused_configs(&self, system: &dyn System) -> Option<Note> {
+    pub(crate) fn note_of_idle_boot_configs(&self, system: &dyn System) -> Option<Note> {
         if !self.listed.is_empty() {
             return None;
         }

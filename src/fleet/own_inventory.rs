@@ -22,11 +22,11 @@ pub(crate) fn inspect(
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    of(context, host_state, scope, asker)
+    from_host_state(context, host_state, scope, asker)
 }
 
 /// Like `inspect`, from a [`HostState`] that was read before.
-pub(crate) fn of(
+pub(crate) fn from_host_state(
     context: Context<'_>,
     host_state: HostState,
     scope: &InventoryScope,
@@ -80,13 +80,13 @@ pub(crate) fn add_failover_refusals(
         };
         let wanted = WantedStart {
             planned: &planned,
-            cause: StartCause::FailoverOfHost,
+            cause: StartCause::FailoverAll,
             trust_quorum: false,
         };
         // No peer is asked, so the gate decides by what this host shows.
         let decision =
             wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());
-        let may_start = matches!(decision, Decision::Claim(_));
+        let may_start = matches!(decision, Decision::MayStart(_));
         if !may_start {
             let refusals = &mut inventory.failover_refusals;
             refusals.insert(config.domu.clone(), StoredNote::of(&decision.evidence()));

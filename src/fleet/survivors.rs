@@ -6,13 +6,13 @@
 //! 1. A and B have the bitmap UUID 10 for C. As long as it stays 10, it is a *proof* that C has not
 //!    been back, and the declaration that C is dead counts.
 //! 2. A resyncs B. DRBD thereby changes B's bitmap UUID for C, say to 20, and B has lost its proof.
-//! 3. A and B exchange their *views*: a [`PeerAbsence`] for each resource and absent host.
+//! 3. A and B exchange their *views*: a [`SurvivorView`] for each resource and absent host.
 //! 4. B learns that A has the same data, and still has 10. It saves a note that its 20 stands
 //!    for 10, and so has its proof again.
 //!
 //! This file does the exchange and saves the notes. [`crate::core::absence`] decides on them.
 
-use crate::core::absence::{AbsentPeer, PeerAbsence};
+use crate::core::absence::{AbsentPeer, SurvivorView};
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::fleet::links;
 use crate::core::names::{HostName, ResourceName, has_host, unique};
@@ -67,7 +67,7 @@ fn exchange_views(
     drbd: &DrbdState,
     peer: &HostName,
     resources: &[&ResourceName],
-) -> Vec<PeerAbsence> {
+) -> Vec<SurvivorView> {
     // The peer has told nothing yet, so this only reads the view.
     let our_view = learn_and_make_view(system, drbd, peer, resources, &[]);
     let their_view = match RemoteHost::new(system, this_host, peer).exchange_absences(&our_view) {
@@ -92,12 +92,12 @@ pub(crate) fn answer_absences(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
-    their_view: &[PeerAbsence],
-) -> Vec<PeerAbsence> {
+    their_view: &[SurvivorView],
+) -> Vec<SurvivorView> {
     learn_and_make_view(system, drbd, peer, &resources_in(their_view), their_view)
 }
 
-fn resources_in(view: &[PeerAbsence]) -> Vec<&ResourceName> {
+fn resources_in(view: &[SurvivorView]) -> Vec<&ResourceName> {
     unique(view.iter().map(|absence| &absence.resource))
 }
 
@@ -108,8 +108,8 @@ fn learn_and_make_view(
     drbd: &DrbdState,
     peer: &HostName,
     resources: &[&ResourceName],
-    their_view: &[PeerAbsence],
-) -> Vec<PeerAbsence> {
+    their_view: &[SurvivorView],
+) -> Vec<SurvivorView> {
     let dead_hosts = dead_hosts::read(system);
     let mut our_view = Vec::new();
     for &name in resources {
@@ -125,12 +125,12 @@ fn learn_and_make_view(
             // There is a note to save if the peer has a proof that this host lacks, and both have
             // the same data generation.
             if let Some(rewritten) =
-                theirs.and_then(|theirs| absent.note_from_survivor(theirs, declared))
+                theirs.and_then(|theirs| absent.note_for_adopted_proof(theirs, declared))
             {
                 rewritten_uuids::save(system, rewritten.clone());
                 absent.rewritten_uuids = Some(rewritten);
             }
-            our_view.push(absent.to_peer_absence(declared));
+            our_view.push(absent.to_survivor_view(declared));
         }
     }
     our_view

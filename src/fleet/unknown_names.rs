@@ -93,7 +93,7 @@ fn note_if_renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName
     let is_shared = |name: &ResourceName| host_state.has_guest_on_top(context.system, name);
     let (home, new) = lists
         .iter()
-        .find_map(|(host, list)| Some((host, list.successor_of(domu, is_shared)?)))?;
+        .find_map(|(host, list)| Some((host, list.new_name_of(domu, is_shared)?)))?;
     let what = msg!(
         "{} was removed on {}. Its disks now belong to {}.",
         domu,

@@ -93,7 +93,7 @@ pub(crate) fn old_data_doubt_of(
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
     if is_noted_here && old.is_none() && have_caught_up {
-        domu_notes::forget_old_data(system, domu, &replica.resource);
+        domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
     }
     old.cloned().map(DiskDoubt::OldData)
 }
@@ -102,7 +102,7 @@ pub(crate) fn old_data_doubt_of(
 pub(super) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
     for doubt in doubts {
         if let DiskDoubt::OldData(old) = doubt {
-            domu_notes::note_old_data(system, domu, old);
+            domu_notes::save_reported_abandoned_data(system, domu, old);
         }
     }
 }

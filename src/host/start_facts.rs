@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{domain_name_kind, resources_of};
+use crate::core::snapshot::{domain_name_kind, own_resources_of};
 use crate::core::standby::volumes;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
@@ -51,7 +51,7 @@ impl<'a> WantedStart<'a> {
 
     /// The resources of the config, without the shared ones.
     pub(crate) fn own_resources(self) -> Vec<ResourceName> {
-        let resources = resources_of(&self.planned.disks);
+        let resources = own_resources_of(&self.planned.disks);
         resources.into_iter().cloned().collect()
     }
 
@@ -71,7 +71,9 @@ impl<'a> WantedStart<'a> {
             // is skipped if a preview shows that the gate refuses anyway.
             let preview = start::decide(facts);
             let mut doubts = match preview {
-                Decision::Claim(_) => disk_doubts::stale_mappings(system, host_state, facts.disks),
+                Decision::MayStart(_) => {
+                    disk_doubts::stale_mappings(system, host_state, facts.disks)
+                }
                 _ => Vec::new(),
             };
             doubts.extend_from_slice(facts.doubts);
@@ -117,7 +119,7 @@ impl<'a> WantedStart<'a> {
         // Finding those guests reads all configs.
         let is_on_shared_resource = !shared_resources_of(&self.planned.disks).is_empty();
         let local_disk_users = if is_down_here && is_on_shared_resource {
-            host_state.current_and_imminent_disk_users(system)
+            host_state.running_and_imminent_disk_users(system)
         } else {
             Vec::new()
         };
@@ -155,7 +157,7 @@ impl<'a> WantedStart<'a> {
             outlived_peer_disks: &outlived_disks::find(
                 system,
                 drbd,
-                &resources_of(&self.planned.disks),
+                &own_resources_of(&self.planned.disks),
             ),
             doubts: &doubts,
             local_disk_users: &local_disk_users,

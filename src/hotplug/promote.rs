@@ -2,7 +2,7 @@
 //! second Primary for a guest that arrives, or by a claim for one that starts. A failure undoes the
 //! promotion.
 
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::message::Message;
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{has_primary_peer, no_primary_peer_message};
@@ -57,7 +57,7 @@ pub(super) fn claim(
     backend: &Backend,
     minor: u32,
     proof: Proof,
-    dead_peers: &[DeadPeer],
+    dead_peers: &[DiskDeclaration],
 ) -> Result<(), Message> {
     let system = context.system;
     let reserved = Reservation::new(system, ReservedFor::Claim, minor, backend.mode);
@@ -84,7 +84,7 @@ pub(super) fn claim(
 fn promote_under_fencing(
     resource: &mut LockedResource<'_>,
     proof: Proof,
-    dead_peers: &[DeadPeer],
+    dead_peers: &[DiskDeclaration],
 ) -> Result<(), Message> {
     let system = resource.system;
     set_fencing(system, &resource.drbd, resource.name(), proof)?;

@@ -1,7 +1,7 @@
 //! Locks a DRBD resource against other calls of `block-drbd`, and reads and changes its role. Xen
 //! runs the script for all disks at once, and several of them can be volumes of one resource.
 
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::message::Message;
@@ -57,7 +57,7 @@ impl<'a> LockedResource<'a> {
         if !drbd.read_errors.is_empty() {
             return Err(Message::plain(drbd.read_errors.join("; ")));
         }
-        let Some(snapshot) = drbd.replica_without_options(name) else {
+        let Some(snapshot) = drbd.resource_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(
                 match domu_config::find_unusable_resource(&used, &drbd.conf.unusable_resources) {
@@ -153,7 +153,7 @@ impl<'a> LockedResource<'a> {
 
     /// The resource's peers that an operator has declared dead. This also ends the declarations
     /// about hosts that DRBD has met since.
-    pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
+    pub(super) fn dead_peers(&self) -> Vec<DiskDeclaration> {
         let declarations = signs_of_life::end_declarations_by_drbd(self.system, &self.drbd);
         self.drbd
             .dead_peers(self.system, &declarations, &[self.name()])

@@ -64,7 +64,7 @@ impl LockedDomu {
             SnapshotPurpose::General,
         )?;
         // The holder of the lock is this process.
-        here.locked_by = None;
+        here.domu_lock_holder = None;
         if let Some(failure) = session::failure_if_being_received(&here) {
             return Err(failure);
         }
@@ -108,7 +108,11 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot>
 
 /// The connection to a host that has answered.
 fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> RemoteHost<'a> {
-    RemoteHost::new(context.system, &fleet.here.host, fleet.address_of(host))
+    RemoteHost::new(
+        context.system,
+        &fleet.here.host,
+        fleet.contact_name_of(host),
+    )
 }
 
 /// Refuses while a process holds a lock of the domU on that host.

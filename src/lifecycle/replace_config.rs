@@ -73,7 +73,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         return Ok(Exit::Done);
     };
     check_sender(here, domu, &waiting)?;
-    let own_paths = host_state.config_files(system, domu);
+    let own_paths = host_state.config_files_of_domu(system, domu);
     let new = read_new_config(system, host_state, domu, &waiting.path)?;
 
     let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)

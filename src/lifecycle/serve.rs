@@ -108,10 +108,12 @@ fn act(
             let write = PlacementWrite::TakeOver(takeover.clone());
             placement::save_here(system, &here.domu, &write)
         }
-        LifecycleRequest::EndTakeOver => {
+        LifecycleRequest::EndTakeover => {
             placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
-        LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
+        LifecycleRequest::AcceptOldData => {
+            domu_notes::forget_all_abandoned_data(system, &here.domu)
+        }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         // The steps of a cold move: the source shuts the domU down, the target starts it, and the
         // source records that it has left.

@@ -112,7 +112,7 @@ fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
 /// not got it.
 fn record_that_it_should_run(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
     // Who has typed this `start`, when and why.
-    let command = placement::stop_or_start_order(context, domu.here().host);
+    let command = placement::stop_or_start_command(context, domu.here().host);
     let change = changes(domu, PlacementEvent::Started(&command));
     let failed_writes = placement::save(context.system, &change)?;
     // A host that misses this start keeps the domU off only if it has the mark of a `stop`. So the
@@ -159,7 +159,7 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     // maintenance, the advice adds that this has to end first.
     let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
     let advice = match domu.on(home) {
-        Some(on_home) => on_home.how_to_receive(reverse),
+        Some(on_home) => on_home.advice_to_bring_here(reverse),
         None => reverse.on(home),
     };
     let indent = 2;
@@ -182,7 +182,7 @@ fn send_config_to_older_standbys(context: Context<'_>, fleet: &Fleet, domu: &Dom
         if takes_lists || !is_standby {
             continue;
         }
-        let address = fleet.address_of(&there.host);
+        let address = fleet.contact_name_of(&there.host);
         // `send_to` notes the new copy in the snapshot that it is given. Nothing here needs to know
         // of that, so a clone will do.
         let sent = standby::configs::send_to(context.system, here, &mut there.clone(), address);

@@ -98,7 +98,7 @@ fn save_stop_mark(
     domu: &Domu<'_>,
     remote_runner: Option<&HostName>,
 ) -> Result<(), Failure> {
-    let command = placement::stop_or_start_order(context, domu.here().host);
+    let command = placement::stop_or_start_command(context, domu.here().host);
     let change = changes(domu, PlacementEvent::Stopping(&command));
     let unsaved = match placement::save(context.system, &change) {
         Ok(failed_optional_writes) => failed_optional_writes,

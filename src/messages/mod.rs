@@ -163,7 +163,7 @@ impl Language {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::message::places;
+    use crate::core::message::placeholder_count;
     use crate::msg;
 
     #[test]
@@ -190,8 +190,8 @@ mod tests {
             assert!(!entry.text.is_empty(), "fr.po:{}", entry.line);
             if !entry.text.contains("{1}") {
                 assert_eq!(
-                    places(&entry.id),
-                    places(&entry.text),
+                    placeholder_count(&entry.id),
+                    placeholder_count(&entry.text),
                     "fr.po:{}",
                     entry.line
                 );

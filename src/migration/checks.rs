@@ -65,7 +65,7 @@ pub(crate) fn check(
     if let Some(target) = target
         && objections_of_thirds.is_empty()
     {
-        precheck::note_if_cold_works(&mut objections, source, target, migration, &ignored);
+        precheck::mark_if_cold_works(&mut objections, source, target, migration, &ignored);
     }
     Err(refusal_with_hints(
         context,

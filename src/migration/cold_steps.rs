@@ -58,7 +58,7 @@ pub(crate) fn shut_down_for_move(
     // The target has asked for this move, which it does with `reverse`.
     let is_reverse = true;
     let migration = Migration::planned(here, to, is_reverse, Transfer::Cold, now);
-    let leaving = migration.entry_when_leaving(domu, resources_to_disconnect);
+    let leaving = migration.entry_before_cold_move(domu, resources_to_disconnect);
     write_state_entry(context, domu, Some(leaving))?;
     disconnect_for_move(context, domu, to, resources_to_disconnect)?;
     // A signal does not end the wait. The guest's shutdown cannot be called off, and the domU can
@@ -169,7 +169,7 @@ fn act(
     // Nothing is known of DRBD here, so the action reads what it needs.
     let action_context = ActionContext {
         domu: domu.clone(),
-        peer: peer.clone(),
+        partner: peer.clone(),
         toolstack: context.toolstack,
         drbd: None,
         replicas: vec![],

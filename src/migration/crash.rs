@@ -19,7 +19,7 @@ pub(crate) const RESTART_TIME: Duration = Duration::from_secs(5);
 
 /// Whether the domU has crashed on the target. If the hosts differ in CPU or Xen, it waits for
 /// [`WATCHING_TIME`] and looks again. `source` is the source before the migration.
-pub(super) fn watch(
+pub(super) fn has_crashed_on_arrival(
     context: Context<'_>,
     source: &DomuSnapshot,
     target_before: &DomuSnapshot,
@@ -37,7 +37,7 @@ pub(super) fn watch(
 }
 
 /// Reports the crash to a `migrate ALL` at once, so that it sends no more domUs there.
-pub(crate) fn announce(context: Context<'_>, target: &DomuSnapshot) {
+pub(crate) fn tell_batch_of_crash(context: Context<'_>, target: &DomuSnapshot) {
     if let Some(events) = context.events {
         events(&Event::Crashed {
             domu: target.domu.clone(),

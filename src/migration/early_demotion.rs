@@ -6,7 +6,7 @@
 //! xl also prints nothing during that time, so [`silence_limit_while_freeing`] allows for it.
 
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
+use crate::core::snapshot::{DomuSnapshot, Promoter, own_resources_of};
 use crate::drbd;
 use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
 use crate::xen::migrate_log::TARGET_RUNS_LINE;
@@ -31,7 +31,10 @@ impl EarlyDemotion {
             .iter()
             .filter(|disk| disk.promoter != Promoter::HotplugScript);
         EarlyDemotion {
-            resources: resources_of(without_script).into_iter().cloned().collect(),
+            resources: own_resources_of(without_script)
+                .into_iter()
+                .cloned()
+                .collect(),
             target_runs: false,
         }
     }

@@ -66,7 +66,7 @@ pub(super) fn fetch_live(
     // that the timeout has no effect.
     let has_receiver = send_method == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
     if request.timeout.is_some() && !has_receiver {
-        wire::warn_of_bypass(context, "timeout");
+        wire::warn_that_option_has_no_effect(context, "timeout");
     }
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
@@ -77,7 +77,7 @@ pub(super) fn fetch_live(
         Err(error) => error.fault == PeerFault::Lost,
     };
     if has_crashed {
-        crash::announce(context, here);
+        crash::tell_batch_of_crash(context, here);
     }
     // A peer that answers with a failure has reported the crash itself, and `handle_no_arrival`
     // prints its report.
@@ -122,9 +122,10 @@ fn finish_and_inspect(
             finish_for_keyless_peer(session, &found.peer)?;
             let after = session.inspect_here()?;
             check_disks(&after)?;
-            let has_crashed = crash::watch(context, &found.there, before, &after, || {
-                session.inspect_here().ok()
-            });
+            let has_crashed =
+                crash::has_crashed_on_arrival(context, &found.there, before, &after, || {
+                    session.inspect_here().ok()
+                });
             Ok((after, has_crashed))
         }
     }

@@ -55,7 +55,7 @@ impl<'a> HandoverGuard<'a> {
         let replicas = drbd_conf.query_replicas(self.system)?;
         for name in &self.resources {
             // Combine the resource of drbd.conf with the state that the kernel shows now.
-            let resource = drbd_conf.replica_without_options(name);
+            let resource = drbd_conf.resource_without_options(name);
             let mut resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
             let now = replicas.iter().find(|replica| replica.resource == *name);
             resource.replica = now.cloned().unwrap_or_else(|| Replica::unknown(name));

@@ -67,7 +67,7 @@ pub(crate) fn run(
 pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
     Event::Text {
         domu: domu.cloned(),
-        to: if to == To::Out { "out" } else { "err" }.to_string(),
+        stream: if to == To::Out { "out" } else { "err" }.to_string(),
         text: line.to_string(),
         warning: matches!(to, To::Warning | To::Notice),
         step: matches!(to, To::Step | To::CopyTotals { .. }),
@@ -80,7 +80,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
 /// notice comes back as a warning, the totals of a copy as a step, and a cancellation as an error.
 pub(crate) fn line_of_event(event: Event) -> Option<(To, String)> {
     let Event::Text {
-        to,
+        stream: to,
         text,
         warning,
         step,

@@ -137,7 +137,7 @@ pub(super) fn format_seconds(milliseconds: u32) -> Message {
 }
 
 /// Reports the pause to `--json`, and to the peer whose `reverse` has asked for the migration.
-pub(super) fn report(context: Context<'_>, here: &DomuSnapshot, pause: Duration) {
+pub(super) fn report_pause(context: Context<'_>, here: &DomuSnapshot, pause: Duration) {
     let pause_ms = millis(pause);
     if context.asked_by.is_some() {
         let text = msg!("  {}: paused {}", here.host, format_seconds(pause_ms));

@@ -97,7 +97,7 @@ fn end_takeover_if_home(session: &mut Session<'_>, target: &HostName) -> bool {
     let event = PlacementEvent::RunsOnUnasked {
         host: target,
         // A table entry on the target would also show that it is the home, but is not looked up.
-        has_entry: false,
+        is_home_by_its_list: false,
     };
     let change = changes(&Domu::of(&here), event);
     // For this event, the only possible write is the one that ends the takeover.

@@ -55,7 +55,7 @@ impl<'a> Progress<'a> {
     /// Notes that `bytes` of the `memory` have been sent: for the bar, for `status`, and for
     /// `--json`. A peer that reports only each tenth may report less than was known before. That is
     /// ignored, so the bar never runs backwards.
-    pub(crate) fn sent(&mut self, bytes: u64, memory: u64) {
+    pub(crate) fn note_sent(&mut self, bytes: u64, memory: u64) {
         let now = self.context.system.clock();
         let before = self.sent_bytes.unwrap_or(0);
         let bytes = bytes.max(before);

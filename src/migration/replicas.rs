@@ -102,7 +102,7 @@ pub(super) fn survey_connected_hosts(
     let mut hosts = Vec::new();
     for replica in &drbd.replicas {
         // This adds the resource's part of drbd.conf, which tells how many disks it has.
-        if let Some(resource) = drbd.replica_without_options(&replica.resource) {
+        if let Some(resource) = drbd.resource_without_options(&replica.resource) {
             hosts.extend(resource.hosts_to_compare_with());
         }
     }

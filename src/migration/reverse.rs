@@ -214,9 +214,9 @@ fn source_and_target(
     let mut target =
         host_state.snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
     // This process holds the domU's lock itself, which must not count as an objection.
-    target.locked_by = None;
+    target.domu_lock_holder = None;
     // The checks also need details that no snapshot has, such as the CPUID.
-    details::add_to_snapshots(
+    details::inquire_for_migration(
         system,
         &host_state.host,
         &found.peer,

@@ -22,7 +22,7 @@ pub(crate) struct PeerInspection<'a> {
 pub(crate) enum SnapshotDepth {
     Full,
     /// A short snapshot, with only what `reverse` needs to have the domU sent here.
-    Brief,
+    Short,
 }
 
 impl<'a> PeerInspection<'a> {
@@ -39,7 +39,7 @@ impl<'a> PeerInspection<'a> {
         let extra_resources = &[];
         let answer = match depth {
             SnapshotDepth::Full => peer.inspect_while(domu, extra_resources, meanwhile),
-            SnapshotDepth::Brief => peer.inspect_briefly(domu, meanwhile),
+            SnapshotDepth::Short => peer.inspect_briefly(domu, meanwhile),
         };
         PeerInspection { peer, answer }
     }

@@ -111,7 +111,7 @@ pub(super) fn inspect(
     }
     // Add what a snapshot leaves out because it is seldom needed, such as the guest's CPUID.
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
-        details::add_to_snapshots(session.context.system, &session.us, peer, &mut here, there);
+        details::inquire_for_migration(session.context.system, &session.us, peer, &mut here, there);
     }
     Ok((here, there))
 }
@@ -260,7 +260,7 @@ pub(crate) fn planned_migration(
     let now = Moment::from(context.system.now());
     let mut migration = Migration::planned(here, to, is_reverse, flags.transfer(), now);
     // `migrate ALL` passes the hidden option `--emptying` to each of its migrations.
-    migration.empties_source = flags.emptying;
+    migration.is_typed_migrate_all = flags.emptying;
     // For a domU that was taken over, the home is the one noted in the takeover. If the target's
     // table has the domU as its own, that is newer, and the target is the home.
     let has_home_from_takeover =

@@ -160,7 +160,7 @@ pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
 
 /// Warns if the domU has lost the `xl` process that monitors it. Nothing then restarts it when the
 /// guest reboots.
-pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn warn_if_xl_monitor_lost(context: Context<'_>, here: &DomuSnapshot) {
     if here.lacks_xl_monitor() {
         let domu = Domu::of(here);
         let found = domu.problem_on(domu.here(), Problem::NoXlMonitor);

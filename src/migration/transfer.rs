@@ -81,7 +81,7 @@ pub(crate) fn run<'a>(
     session.execute(to, before)?;
     if context.should_stop() {
         return Err(TransferFailure {
-            cancelled: true,
+            is_ended_by_us: true,
             ..TransferFailure::from(why_stopping(context))
         });
     }
@@ -96,7 +96,7 @@ pub(crate) fn run<'a>(
     let timeout = transfer.flags.live_timeout();
     let mut monitor = TransferMonitor::new(context, here, to, timeout.filter(|_| is_xl), progress);
     if timeout.is_some() && !is_xl {
-        wire::warn_of_bypass(context, "timeout");
+        wire::warn_that_option_has_no_effect(context, "timeout");
     }
     let output = monitor.run(&call).map_err(Message::from)?;
 
@@ -126,7 +126,7 @@ fn own_transport(
     let is_xl = here.toolstack == Toolstack::Xl;
     let has_migration_key = session.peer.is_some();
     if !is_xl || !has_migration_key || transfer.options.has_custom_transport {
-        wire::warn_if_bypassed(context, wire_options, pause_limit.is_some());
+        wire::warn_of_options_needing_our_transport(context, wire_options, pause_limit.is_some());
         return None;
     }
     let transport = XlTransport {
@@ -215,7 +215,7 @@ pub(crate) struct TransferFailure {
     pub why: Message,
     /// xen-migrate has ended it, for whatever reason: a signal, the deadline, a lost DRBD
     /// connection, a refused handover, or one of the reasons of `is_deliberate`.
-    pub cancelled: bool,
+    pub is_ended_by_us: bool,
     /// xen-migrate has ended it for `--max-pause` or `--timeout`, or because the target was asked
     /// to stop. That is reported as a cancellation, and not as an error. So are a signal and the
     /// deadline, but they do not set this: the caller sees them in `Context::should_stop`.
@@ -229,7 +229,7 @@ impl From<Message> for TransferFailure {
     fn from(why: Message) -> Self {
         TransferFailure {
             why,
-            cancelled: false,
+            is_ended_by_us: false,
             is_deliberate: false,
             has_log: false,
         }

@@ -95,7 +95,7 @@ impl XlTransport<'_> {
         }
         let control_socket = None;
         words.extend(ssh::arguments(system, self.from, self.to, control_socket));
-        words.extend(protocol::receive_words_before_the_host(
+        words.extend(protocol::start_of_receive_request(
             self.from,
             self.domu,
             has_frames,
@@ -106,17 +106,21 @@ impl XlTransport<'_> {
 }
 
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
-pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
+pub(super) fn warn_of_options_needing_our_transport(
+    context: Context<'_>,
+    options: WireOptions,
+    has_max_pause: bool,
+) {
     for name in options_needing_send_stream(options) {
-        warn_of_bypass(context, name);
+        warn_that_option_has_no_effect(context, name);
     }
     if has_max_pause {
-        warn_of_bypass(context, "max-pause");
+        warn_that_option_has_no_effect(context, "max-pause");
     }
 }
 
 /// Warns of one such option. The operator sees that even if a peer has asked for the migration.
-pub(super) fn warn_of_bypass(context: Context<'_>, option: &str) {
+pub(super) fn warn_that_option_has_no_effect(context: Context<'_>, option: &str) {
     let text = msg!(
         "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
         option
@@ -168,11 +172,16 @@ pub(super) fn print_totals(
     );
     let to = To::CopyTotals { sent_mib, wire_mib };
     context.console.print_message(to, &text);
-    emit_event(context, domu, sent_mib, wire_mib);
+    emit_totals_event(context, domu, sent_mib, wire_mib);
 }
 
 /// Reports the totals of a migration to `--json`.
-pub(super) fn emit_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
+pub(super) fn emit_totals_event(
+    context: Context<'_>,
+    domu: &DomuName,
+    sent_mib: u64,
+    wire_mib: u64,
+) {
     if let Some(events) = context.events {
         events(&Event::Copied {
             domu: domu.clone(),

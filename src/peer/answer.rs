@@ -4,7 +4,7 @@
 
 use super::release;
 use super::text::make_printable;
-use crate::core::absence::PeerAbsence;
+use crate::core::absence::SurvivorView;
 use crate::core::fencing::DataState;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::Message;
@@ -33,7 +33,7 @@ pub enum Answer {
     #[serde(rename = "heard")]
     Probed(Vec<(HostName, Reachability)>),
     /// The answer to `Absences`: the answering host's own view of those resources.
-    Absences(Vec<PeerAbsence>),
+    Absences(Vec<SurvivorView>),
     /// The answer to `Outdate`: the state of the data afterwards.
     Data(DataState),
     /// The answer to `TakeList`. `None`: the answering host takes no lists.

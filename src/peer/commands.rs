@@ -6,7 +6,7 @@
 
 use super::exchange::reason_of_older_peer;
 use super::{Answer, PeerError, PeerFault, RemoteHost};
-use crate::core::absence::PeerAbsence;
+use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::fencing::DataState;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -116,8 +116,8 @@ impl RemoteHost<'_> {
     /// Unlike `ask`, this sends each request only once.
     pub(crate) fn exchange_absences(
         &self,
-        absences_here: &[PeerAbsence],
-    ) -> Result<Vec<PeerAbsence>, PeerError> {
+        absences_here: &[SurvivorView],
+    ) -> Result<Vec<SurvivorView>, PeerError> {
         let mut absences_there = Vec::new();
         for (call, _) in self.calls_for(absences_here, RequestKind::Absences) {
             match self.read_answer(self.system.run(&call))? {
@@ -154,7 +154,7 @@ impl RemoteHost<'_> {
 
     /// Has the peer recover an interrupted migration between it and this host, which the peer has
     /// begun.
-    pub fn settle_migration(
+    pub fn recover_migration(
         &self,
         console: &dyn Console,
         domu: &DomuName,

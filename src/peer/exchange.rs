@@ -28,7 +28,7 @@ const REPEAT_LIMIT: Duration = Duration::from_secs(20);
 impl RemoteHost<'_> {
     /// Sends a request and returns its answer. Each attempt has a time limit of `seconds`.
     pub(super) fn ask(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
-        self.ask_with_call(&self.call(kind, seconds), &mut || ())
+        self.ask_with_call(&self.build_call(kind, seconds), &mut || ())
     }
 
     /// Runs the call and returns its answer. `work` is called during the first attempt.

@@ -66,7 +66,7 @@ impl RemoteHost<'_> {
         };
         // Try again after each delay, as long as the peer's sshd turns the connection away.
         let mut output = self.system.watch(&call, &mut on_event);
-        for seconds in retry::RETRY_DELAYS {
+        for seconds in retry::RETRY_DELAY_SECONDS {
             if !retry::is_turned_away(&output) {
                 break;
             }

@@ -19,7 +19,7 @@ impl RemoteHost<'_> {
         Call {
             // A list is plain data, whose conversion to JSON does not fail.
             stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
-            ..self.call(RequestKind::TakeList, SEND_LIST_SECONDS)
+            ..self.build_call(RequestKind::TakeList, SEND_LIST_SECONDS)
         }
     }
 
@@ -58,12 +58,15 @@ impl RemoteHost<'_> {
             let length = text.len();
             let call = Call {
                 stdin: Input::Bytes(text),
-                ..self.call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
+                ..self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
             };
             let mut no_work_meanwhile = || ();
             self.ask_with_call(&call, &mut no_work_meanwhile)?
         } else {
-            self.ask(RequestKind::KeepConfig { domu, text }, REQUEST_SECONDS)?
+            self.ask(
+                RequestKind::TakeConfigInRequest { domu, text },
+                REQUEST_SECONDS,
+            )?
         };
         match answer {
             Answer::Ended(0) => Ok(()),

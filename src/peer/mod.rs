@@ -108,7 +108,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Builds the call for a request, with a time limit of `seconds`.
-    fn call(&self, kind: RequestKind, seconds: u64) -> Call {
+    fn build_call(&self, kind: RequestKind, seconds: u64) -> Call {
         self.ssh_call(&self.request(kind))
             .with_time_limit(Duration::from_secs(seconds))
     }
@@ -136,7 +136,7 @@ impl<'a> RemoteHost<'a> {
             // As many items as fit into one request, but at least one.
             let count = (1..=rest.len()).rev().find(fits).unwrap_or(1);
             let (sent, later) = rest.split_at(count);
-            calls.push((self.call(part(count), 90), sent));
+            calls.push((self.build_call(part(count), 90), sent));
             rest = later;
         }
         calls

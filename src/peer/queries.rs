@@ -17,7 +17,7 @@ impl RemoteHost<'_> {
     }
 
     pub(crate) fn ping_call(&self) -> Call {
-        self.call(RequestKind::Ping, 30)
+        self.build_call(RequestKind::Ping, 30)
     }
 
     /// Reads the output of [`RemoteHost::ping_call`].
@@ -31,7 +31,7 @@ impl RemoteHost<'_> {
     /// The call that asks which of these hosts the peer can reach.
     pub(crate) fn probe_call(&self, hosts: &[HostName]) -> Call {
         let hosts = hosts.to_vec();
-        self.call(RequestKind::Probe { hosts }, 60)
+        self.build_call(RequestKind::Probe { hosts }, 60)
     }
 
     /// Reads the output of [`RemoteHost::probe_call`].
@@ -90,7 +90,7 @@ impl RemoteHost<'_> {
         kind: RequestKind,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        match self.ask_with_call(&self.call(kind, 90), work)? {
+        match self.ask_with_call(&self.build_call(kind, 90), work)? {
             Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
                 self.release.set(Some(snapshot.capabilities().release));
                 // In JSON, a field that the peer has not read is just empty. Mark it as
@@ -142,8 +142,8 @@ impl RemoteHost<'_> {
     pub(crate) fn survey_call(&self, scope: &InventoryScope) -> Call {
         // A Dom0 with a thousand domUs answers within half a minute. If it is asked for their
         // health as well, it has to run programs for each of them.
-        let seconds = if scope.health { 120 } else { 30 };
-        self.call(RequestKind::Inventory(scope.clone()), seconds)
+        let seconds = if scope.includes_health { 120 } else { 30 };
+        self.build_call(RequestKind::Inventory(scope.clone()), seconds)
     }
 
     pub(crate) fn parse_inventory(

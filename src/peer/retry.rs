@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// The seconds before each new attempt, after sshd has closed the connection at once or was too
 /// slow. Together they are longer than the shortest penalty of sshd (15 s, sshd_config(5)).
-pub(crate) const RETRY_DELAYS: [u64; 4] = [1, 2, 4, 9];
+pub(crate) const RETRY_DELAY_SECONDS: [u64; 4] = [1, 2, 4, 9];
 
 /// Whether the peer's sshd has dropped the connection before the login, or was too slow.
 /// ssh exits with 255 for its own errors.
@@ -60,7 +60,7 @@ fn repeat(
     mut answers: Vec<Result<Output, CallError>>,
     at_once: usize,
 ) -> Vec<Result<Output, CallError>> {
-    for pause in RETRY_DELAYS {
+    for pause in RETRY_DELAY_SECONDS {
         let turned_away: Vec<usize> = (0..answers.len())
             .filter(|n| is_turned_away(&answers[*n]))
             .collect();

@@ -10,7 +10,7 @@
 mod failure;
 
 pub(super) use failure::has_reached_nobody;
-pub(crate) use failure::{SshFailure, may_be_overload, no_such_host, without_host_and_port};
+pub(crate) use failure::{SshFailure, may_be_overload, no_such_host_advice, without_host_and_port};
 
 use crate::core::login::USUAL_PORT;
 use crate::core::names::HostName;

@@ -95,7 +95,11 @@ fn other_home(
 ) -> Option<HostName> {
     match (&placement.home, placement.whereabouts) {
         (Home::On(home), Whereabouts::Visitor) => Some(home.clone()),
-        _ => host_state.taken_over(system).get(domu)?.home.clone(),
+        _ => host_state
+            .takeovers_in_force(system)
+            .get(domu)?
+            .home
+            .clone(),
     }
 }
 

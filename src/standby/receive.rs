@@ -42,7 +42,7 @@ struct CheckedRecords {
     /// The domUs whose configs are not taken, each with the reason for the receipt.
     refused: Vec<(DomuName, String)>,
     /// Those of `refused` that the peer may not describe at all. The others only have a bad config.
-    denied: Vec<DomuName>,
+    not_permitted: Vec<DomuName>,
 }
 
 /// Reads the peer's list from standard input, and stores it with its configs. `None`: this host
@@ -111,7 +111,7 @@ impl Standby<'_> {
         let CheckedRecords {
             configs,
             refused,
-            denied,
+            not_permitted: denied,
         } = self.check_records(transfer)?;
         let AcceptedList { mut list, receipt } = accept(
             &self.previous_list,
@@ -181,7 +181,7 @@ impl Standby<'_> {
         Ok(CheckedRecords {
             configs,
             refused,
-            denied,
+            not_permitted: denied,
         })
     }
 
@@ -203,7 +203,7 @@ impl Standby<'_> {
                 // The peer no longer keeps the domU. If it runs here, it has moved to this host.
                 // That is noted in the removed record, which then still tells whether the domU
                 // starts at boot.
-                removed.is_handed_over = self.host_state.has_domain(domu);
+                removed.has_moved_to_standby = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;
             }
         }

@@ -104,7 +104,7 @@ pub(crate) fn plan_restoration(
     let mut standbys = fleet.inventories().split_off(1);
     standbys.retain(|standby| standby.release().supports(Ability::Lists));
     for standby in standbys {
-        let host = fleet.address_of(&standby.host);
+        let host = fleet.contact_name_of(&standby.host);
         let peer = RemoteHost::new(system, &host_state.host, host);
         // A standby that does not send the list counts as having an empty one. If it has an entry
         // that is needed, `add_entries_without_list` notes that.

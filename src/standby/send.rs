@@ -61,7 +61,7 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
         context.system.log(&text.english());
     }
     // The standbys' receipts may show that this host has lost configs that used to start at boot.
-    if let Some(lost) = domu_lists::read_own(context.system).lost_starts_at_boot() {
+    if let Some(lost) = domu_lists::read_own(context.system).lost_starts_problem() {
         let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
         let indent = 2;
         context

@@ -19,7 +19,7 @@ mod creation;
 mod steps;
 
 pub(super) use creation::NoQueue;
-pub(crate) use creation::{CreationTurn, create};
+pub(crate) use creation::{CreationTurn, create_all};
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::history::Operation;
@@ -90,14 +90,14 @@ impl<'a> Claim<'a> {
         })?;
         let check = procedure::check(system, before, wanted, boot_state, inquiry);
         let check = check.map_err(|error| wait_outcome(error.into()))?;
-        let mut claim = Claim::promote(system, check, boot_state)?;
+        let mut claim = Claim::begin_after_check(system, check, boot_state)?;
         claim._lock = Some(lock);
         Ok(claim)
     }
 
     /// Does the steps before the creation, for a caller that has made the check under the domU's
     /// lock.
-    pub(super) fn promote(
+    pub(super) fn begin_after_check(
         system: &'a dyn System,
         check: StartCheck<'a>,
         boot_state: &mut BootState,

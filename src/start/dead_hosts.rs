@@ -5,7 +5,7 @@
 //! A declaration is saved with DRBD's bitmap UUIDs for that host. A connection replaces them, so
 //! the declaration counts only while the metadata still has the same ones.
 
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::host::observe::inspect::DrbdState;
@@ -45,13 +45,14 @@ pub(super) fn check_still_absent(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
-    peers: &[DeadPeer],
+    peers: &[DiskDeclaration],
 ) -> Result<(), Message> {
     // The decision has relied only on the declarations that counted then. Each must count with the
     // present UUIDs, too.
-    let relied_on = |peer: &&DeadPeer| peer.resource == *name && peer.check_still_counts().is_ok();
+    let relied_on =
+        |peer: &&DiskDeclaration| peer.resource == *name && peer.check_still_counts().is_ok();
     for peer in peers.iter().filter(relied_on) {
-        let with_current_uuids = DeadPeer {
+        let with_current_uuids = DiskDeclaration {
             uuids_now: drbd.bitmap_uuids(system, name, &peer.host),
             ..peer.clone()
         };

@@ -141,7 +141,11 @@ impl<'a> OtherSurvivors<'a> {
             } else if peer.is_in_sync() && peer.has_consistent_disk() {
                 // DRBD sees no need for a resync. But the peer's disk is only Consistent, and gets
                 // no writes until a resync has made it UpToDate.
-                PeerConnection { file, peer }.resync(system)?;
+                PeerConnection {
+                    configured: file,
+                    peer,
+                }
+                .resync(system)?;
                 self.wait_for(peer, |now| now.is_in_sync() && !now.has_consistent_disk())?;
                 has_resynced = true;
             }
@@ -149,7 +153,7 @@ impl<'a> OtherSurvivors<'a> {
         if has_resynced {
             // The resync may have rewritten the peers' bitmap UUIDs for the absent host. This host
             // tells them its own, so that they can save their notes.
-            let now = self.drbd.clone().with_replicas(system);
+            let now = self.drbd.clone().with_current_replicas(system);
             survivors::renew_absence_proofs(
                 system,
                 &hostname::host(system)?,
@@ -182,12 +186,12 @@ impl<'a> OtherSurvivors<'a> {
             return;
         }
         let (system, name) = (self.system, &self.file.resource);
-        let now = self.drbd.clone().with_replicas(system);
+        let now = self.drbd.clone().with_current_replicas(system);
         begin_generation_if_primary(system, &now, name);
         for peer in now.absent_peers(system, name) {
             let mut all_before = self.absent_before.iter();
             if let Some(before) = all_before.find(|before| before.host == peer.host)
-                && let Some(note) = peer.note_after_promotion(before)
+                && let Some(note) = peer.renewed_note(before)
             {
                 rewritten_uuids::save(system, note);
             }

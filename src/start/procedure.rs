@@ -141,7 +141,7 @@ impl<'a> Starter<'a> {
     where
         'a: 'p,
     {
-        Claim::promote(self.context.system, check, &mut self.boot_state)
+        Claim::begin_after_check(self.context.system, check, &mut self.boot_state)
     }
 
     /// Creates the domU on the disks of the claim, and saves the boot state.

@@ -12,7 +12,7 @@
 //! Say that a resource has disks on A, B and C, A is absent, and B starts the domU. If C is
 //! connected and its disk is as new as B's, C is called the *other survivor*.
 
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
@@ -153,7 +153,7 @@ pub(crate) fn check_promoted(
     before: &DrbdState,
     replica: &Replica,
     proof: Proof,
-    dead_peers: &[DeadPeer],
+    dead_peers: &[DiskDeclaration],
 ) -> Result<(), Message> {
     let name = &replica.resource;
     let configured = before.configured_resource(name);

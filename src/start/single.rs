@@ -13,7 +13,7 @@ use crate::core::fleet::{Domu, DrbdLink};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::placement::events::PlacementEvent;
-use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::snapshot::{DomuSnapshot, own_resources_of};
 use crate::core::start::Decision;
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
@@ -211,8 +211,13 @@ pub(crate) fn decide_and_claim<'a>(
     let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
     let could_miss_reboot = could_miss_reboot(host_state, planned);
     let now = Moment::from(system.now());
-    match boot_state.delay_claim(boot_state_key(planned), now, decided, could_miss_reboot) {
-        Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
+    match boot_state.delay_claim_if_maybe_rebooting(
+        boot_state_key(planned),
+        now,
+        decided,
+        could_miss_reboot,
+    ) {
+        Decision::MayStart(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
         decision => Err(StartOutcome::Decided(decision)),
     }
 }
@@ -220,7 +225,7 @@ pub(crate) fn decide_and_claim<'a>(
 /// Whether a start here could overlap with a reboot of the domU on another host, without DRBD
 /// preventing it.
 fn could_miss_reboot(host_state: &HostState, planned: &PlannedStart) -> bool {
-    let mut resources = resources_of(&planned.disks).into_iter();
+    let mut resources = own_resources_of(&planned.disks).into_iter();
     // With two Primaries, the other host can promote the disk again while this one uses it.
     if resources.any(|name| host_state.allows_two_primaries(name)) {
         return true;

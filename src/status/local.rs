@@ -48,7 +48,7 @@ pub(super) fn run(
     let mut config_problems_here = Vec::new();
     if shows_all_domus {
         add_problems_of_unlisted_domus(system, &status, report);
-        config_problems_here = status.config_problems(system);
+        config_problems_here = status.setup_problems(system);
     }
     for problem in &config_problems_here {
         report.add_host_problem(&here.host, problem, reader);
@@ -70,7 +70,7 @@ pub(super) fn run(
             table::print(context, args, &lines);
             table::print_unmanaged_domains(context, args, &[here], &domus);
         }
-        if let Some(note) = status.note_of_unused_configs(system) {
+        if let Some(note) = status.note_of_idle_boot_configs(system) {
             console.print_with_advice(To::Err, &note.what, &note.advice, 2);
         }
         table::print_maintenance(context, here);
@@ -110,7 +110,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     if here.has_state(MigrationState::Leaving)
         && let Some(holder) = here
             .snapshot
-            .and_then(|snapshot| snapshot.locked_by.as_ref())
+            .and_then(|snapshot| snapshot.domu_lock_holder.as_ref())
         && holder.state != LockHolderState::Exited
     {
         line.state.percent = last_migration::read_percent(system, &domu.name);

@@ -34,7 +34,7 @@ impl<'a> MissingHosts<'a> {
         let cluster_domus = if fleet.have_all_answered() {
             ExternallyManagedDomus::default()
         } else {
-            ExternallyManagedDomus::started_after_fencing(system)
+            ExternallyManagedDomus::of_running_pacemaker(system)
         };
         MissingHosts {
             fleet,
@@ -69,7 +69,7 @@ impl<'a> MissingHosts<'a> {
     }
 
     /// The domUs that `failover ALL` would start. Nothing, if the host shows any sign of life.
-    pub(super) fn orphans(&self, host: &HostName) -> Vec<Orphan> {
+    pub(super) fn orphans_to_start(&self, host: &HostName) -> Vec<Orphan> {
         if !self.fleet.may_be_dead(host) {
             return Vec::new();
         }
@@ -231,7 +231,7 @@ fn is_any_typed_on_disk_host(commands: &[Advice], domu: &Domu<'_>) -> bool {
 /// Whether the domU that runs on `runner` would wait for `dead` at its next start, unless that host
 /// is declared dead. False with DRBD 8.3, where a declaration does not help.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
-    let version = runner.snapshot.and_then(|snapshot| snapshot.major_version);
+    let version = runner.snapshot.and_then(|snapshot| snapshot.drbd_version);
     // Only the disks in use count, not one that is only in the config so far. So the question is
     // put to a copy of `runner` that has no others.
     let mut in_use = runner.clone();

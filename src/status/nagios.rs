@@ -72,7 +72,7 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
         let subject = Subject::Domus(domus.cloned().collect());
         alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
     }
-    alerts.extend(other_outages.into_iter().chain(&report.entries).cloned());
+    alerts.extend(other_outages.into_iter().chain(&report.problems).cloned());
     alerts
 }
 
@@ -102,7 +102,7 @@ fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
         ("away", count(|domu| domu.state == DomuState::Away)),
         ("off", count(|domu| domu.state == DomuState::Off)),
         ("degraded", count(is_degraded)),
-        ("problems", report.entries.len()),
+        ("problems", report.problems.len()),
     ]
 }
 

@@ -39,7 +39,7 @@ pub(super) fn notify(
     let before = system.read(Path::new(NOTIFIED_FILE)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let reported_keys: BTreeSet<&str> = before.lines().collect();
-    let problems = report.entries.iter().chain(&report.outages);
+    let problems = report.problems.iter().chain(&report.outages);
     let current: Vec<(String, String)> = problems.map(key_and_text).collect();
     let mut news: Vec<String> = Vec::new();
     for (key, text) in &current {
@@ -110,7 +110,7 @@ fn would_be_found(
     let Ok(exit) = result else {
         return false;
     };
-    let mut entries = report.entries.iter();
+    let mut entries = report.problems.iter();
     if entries.any(|entry| entry.severity == Severity::Unknown) {
         return false;
     }
@@ -190,7 +190,7 @@ mod tests {
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();
         report.add(Subject::Drbd, Note::new(Message::plain(what), None));
-        key_and_text(&report.entries[0]).0
+        key_and_text(&report.problems[0]).0
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub(super) struct FailoverRiskJson<'a> {
 /// Plans the failover of each host. While Pacemaker runs, its domUs are left out, as in
 /// `failover ALL`: Pacemaker starts them itself.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
-    let of_pacemaker = ExternallyManagedDomus::started_after_fencing(system);
+    let of_pacemaker = ExternallyManagedDomus::of_running_pacemaker(system);
     Rehearsal::of_fleet(
         fleet,
         domus
@@ -39,12 +39,15 @@ pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -
 /// report has already is left out.
 pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, fleet: &Fleet) {
     let subjects = report
-        .entries
+        .problems
         .iter()
         .filter_map(|entry| entry.subject.domu());
     let mut domus_with_problems: HashSet<DomuName> = subjects.cloned().collect();
     // A domU also has a problem if a host with its disks has not answered.
-    let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
+    let with_silent_host = report
+        .domus
+        .iter()
+        .filter(|domu| domu.has_unanswered_disk_host);
     domus_with_problems.extend(with_silent_host.map(|domu| domu.name.clone()));
     for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
         report.add(&risk.domu, risk.note(&fleet.here.host));

@@ -20,7 +20,7 @@ use crate::system::To;
 #[derive(Default)]
 pub(super) struct ProblemReport {
     /// The problems that are printed below the table.
-    pub entries: Vec<Diagnostic>,
+    pub problems: Vec<Diagnostic>,
     /// The indexes of the entries that one `rebalance` solves.
     solved_by_rebalance: Vec<usize>,
     /// The domUs that are or may be down although no entry says so ([`Domu::unreported_outage`]).
@@ -36,13 +36,13 @@ pub(super) struct DomuSummary {
     pub state: DomuState,
     pub drbd: DrbdHealth,
     /// A host that has the domU's disks was asked, and has not answered.
-    pub has_silent_host: bool,
+    pub has_unanswered_disk_host: bool,
 }
 
 impl ProblemReport {
     /// Adds a problem as a warning, which is the severity for one that keeps no domU down.
     pub(super) fn add(&mut self, subject: impl Into<Subject>, note: Note) {
-        self.entries
+        self.problems
             .push(Diagnostic::new(subject, Severity::Warning, note));
     }
 
@@ -61,13 +61,13 @@ impl ProblemReport {
             Severity::Warning
         };
         let note = Note::new(problem.what.clone(), fix);
-        self.entries.push(Diagnostic::new(host, severity, note));
+        self.problems.push(Diagnostic::new(host, severity, note));
     }
 
     pub(crate) fn add_read_errors(&mut self, host: &HostName, read_errors: &[String]) {
         for what in read_errors {
             let note = Note::from(Message::plain(what));
-            self.entries
+            self.problems
                 .push(Diagnostic::new(host, Severity::Unknown, note));
         }
     }
@@ -79,15 +79,15 @@ impl ProblemReport {
             let entry = found.diagnostic(state.unwrap_or(&DomuState::Unknown), reader);
             // Several domUs can have the same problem of DRBD. It is reported once.
             if entry.subject == Subject::Drbd
-                && self.entries.iter().any(|other| other.note == entry.note)
+                && self.problems.iter().any(|other| other.note == entry.note)
             {
                 continue;
             }
             // The domU runs on another host than its home, and no migration took it there.
             if found.problem == Problem::StartedElsewhere {
-                self.solved_by_rebalance.push(self.entries.len());
+                self.solved_by_rebalance.push(self.problems.len());
             }
-            self.entries.push(entry);
+            self.problems.push(entry);
         }
     }
 
@@ -98,7 +98,7 @@ impl ProblemReport {
                 name: domu.name.clone(),
                 state: domu.state(),
                 drbd: domu.drbd_health(),
-                has_silent_host: domu.has_unanswered_disk_host(),
+                has_unanswered_disk_host: domu.has_unanswered_disk_host(),
             });
         }
     }
@@ -111,15 +111,15 @@ impl ProblemReport {
 
     pub(super) fn print(&self, context: Context<'_>) {
         let console = context.console;
-        if self.entries.is_empty() {
+        if self.problems.is_empty() {
             return;
         }
         console.say(To::Err, "");
         // If `rebalance` solves several problems, it is advised once, in place of their own advice.
         let wants_rebalance = self.solved_by_rebalance.len() > 1;
-        for (n, entry) in self.entries.iter().enumerate() {
+        for (n, entry) in self.problems.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
-            let is_repeated = self.entries.get(n + 1).is_some_and(|next| {
+            let is_repeated = self.problems.get(n + 1).is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
             let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(&n);
@@ -136,7 +136,7 @@ impl ProblemReport {
             let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
             console.print_message(To::Err, &advice.to_message());
         }
-        let count = match self.entries.len() {
+        let count = match self.problems.len() {
             1 => msg!("1 problem"),
             n => msg!("{} problems", n),
         };
@@ -144,7 +144,7 @@ impl ProblemReport {
     }
 
     pub(super) fn exit_code(&self, args: &StatusArgs) -> Exit {
-        if args.exit_code && !self.entries.is_empty() {
+        if args.exit_code && !self.problems.is_empty() {
             Exit::Failed
         } else {
             Exit::Done

@@ -1,7 +1,7 @@
 //! Prints the table of `status`, with one line for each domU, and the remarks around it. Scripts
 //! may read the table: `--help` promises that its columns do not change.
 
-use crate::cli::status::{StatusArgs, StatusColumns};
+use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::fleet::Domu;
 use crate::core::inventory::{Inventory, UnmanagedDomain};
 use crate::core::names::join;
@@ -26,7 +26,7 @@ impl<'a> StatusLine<'a> {
         }
     }
 
-    fn cells(&self, columns: Option<StatusColumns>) -> Vec<TableCell> {
+    fn cells(&self, columns: Option<StatusFormat>) -> Vec<TableCell> {
         let domu = self.domu;
         let mut cells = vec![
             TableCell::plain(&domu.name),
@@ -35,7 +35,7 @@ impl<'a> StatusLine<'a> {
             TableCell::or_dash(domu.home()),
             self.drbd.clone(),
         ];
-        if columns == Some(StatusColumns::Wide) {
+        if columns == Some(StatusFormat::Wide) {
             cells.push(TableCell::or_dash(
                 domu.state_entry().map(|entry| entry.since),
             ));
@@ -74,7 +74,7 @@ pub(super) fn begin_screen(context: Context<'_>, args: &StatusArgs) {
 /// Prints the table, or only the names of the domUs if `--output` asks for that.
 pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine<'_>]) {
     let console = context.console;
-    if args.output == Some(StatusColumns::Name) {
+    if args.output == Some(StatusFormat::Name) {
         for line in lines {
             console.say(To::Out, line.domu.name.as_str());
         }
@@ -92,7 +92,7 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
             msg!("HOME"),
             msg!("DRBD"),
         ];
-        if args.output == Some(StatusColumns::Wide) {
+        if args.output == Some(StatusFormat::Wide) {
             header.extend([msg!("SINCE"), msg!("DISKS")]);
         }
         rows.push(header.into_iter().map(TableCell::plain).collect());
@@ -122,7 +122,7 @@ pub(super) fn print_unmanaged_domains(
     inventories: &[&Inventory],
     shown_domus: &[Domu<'_>],
 ) {
-    if args.output == Some(StatusColumns::Name) {
+    if args.output == Some(StatusFormat::Name) {
         return;
     }
     let mut is_any_left_out = false;

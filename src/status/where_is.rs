@@ -90,7 +90,7 @@ fn location_sentence(domu: &Domu<'_>) -> Message {
         msg!("{}: {}", name, state)
     } else if has_domain || domu.is_rebooting() {
         msg!("{}: {} on {}", name, state, hosts)
-    } else if domu.is_shown_by_drbd() {
+    } else if domu.is_shown_running_by_drbd() {
         msg!("{}: running on {}, as DRBD shows", name, hosts)
     } else {
         msg!("{}: probably on {}, which is unreachable", name, hosts)

@@ -5,7 +5,7 @@
 //! program that has broken a limit. Dropping the [`BackgroundProgram`] kills it too.
 
 use crate::system::process;
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::running::ChildProgram;
 use crate::system::{Background, Call, CallError, Output};
 use rustix::process::Signal;
@@ -26,7 +26,7 @@ impl<'a> BackgroundProgram<'a> {
         BackgroundProgram {
             system,
             call: call.clone(),
-            began: now(),
+            began: steady_now(),
             program: Some(command.and_then(|command| ChildProgram::start(system, call, command))),
         }
     }
@@ -36,7 +36,7 @@ impl<'a> BackgroundProgram<'a> {
         if program.has_printed_too_much() {
             return Some(process::too_much_output_error(&self.call));
         }
-        let took = now().saturating_duration_since(self.began);
+        let took = steady_now().saturating_duration_since(self.began);
         let limit = self.call.limit.filter(|limit| took >= *limit)?;
         Some(CallError::TimedOut {
             call: self.call.to_string(),

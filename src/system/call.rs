@@ -139,7 +139,7 @@ const MAX_BUFFERED_BYTES: u64 = 8 * 1024 * 1024;
 /// How long a watched program may make no progress, once `sent` bytes have gone through its
 /// transport: its [`Call::queue_limit`] while it may still be waiting for its turn at the target,
 /// and otherwise its [`Call::silence_limit`].
-pub fn limit_of_silence(
+pub fn silence_limit_in_force(
     silence_limit: Option<Duration>,
     queue_limit: Option<Duration>,
     sent: u64,

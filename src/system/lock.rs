@@ -16,7 +16,7 @@ pub(crate) use holders::holder;
 pub(crate) use signaling::send_signal;
 
 use crate::system::files::{self, FileInFolder};
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::{Call, LockError, LockGuard, System};
 use fs2::FileExt;
 use holders::read_holder;
@@ -85,9 +85,9 @@ pub(crate) fn take(
     let location = FileInFolder::creating_folder(real, &lock_path(name)?)?;
     let mut file = location.open(OFlags::RDWR | OFlags::CREATE)?;
     // Retry for a moment: a process that only asks who holds the lock takes it briefly too.
-    let until = now() + real.timeouts.lock;
+    let until = steady_now() + real.timeouts.lock;
     while !is_granted(FileExt::try_lock_exclusive(&file))? {
-        if now() >= until {
+        if steady_now() >= until {
             return Err(LockError::Held(read_holder(&mut file)));
         }
         real.signals.wait(RETRY_INTERVAL);

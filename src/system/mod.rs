@@ -44,7 +44,7 @@ use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 pub use call::{
-    Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, limit_of_silence,
+    Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, silence_limit_in_force,
 };
 pub use console::{Console, To};
 use std::io;

@@ -11,7 +11,7 @@
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
 use crate::system::files;
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
 use crate::system::service;
 use crate::system::{Call, CallError, ExitStatus, Input, Output};
@@ -86,7 +86,7 @@ fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
 fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Output, CallError> {
     let mut program = ChildProgram::start(real, call, command)?;
-    let deadline = call.limit.and_then(|limit| now().checked_add(limit));
+    let deadline = call.limit.and_then(|limit| steady_now().checked_add(limit));
     let status = loop {
         service::notify_watchdog();
         program.read();
@@ -94,7 +94,7 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
             break status;
         }
         let time_left = deadline.map_or(CHECK_INTERVAL, |deadline| {
-            deadline.saturating_duration_since(now())
+            deadline.saturating_duration_since(steady_now())
         });
         if time_left.is_zero() || program.has_printed_too_much() {
             let has_ended = program.terminate(real);

@@ -61,7 +61,7 @@ impl RealSystem {
             root,
             signals: Signals::new(),
             locks: lock::Locks::default(),
-            started: now(),
+            started: steady_now(),
             deadline: Mutex::new(None),
             output_error: OnceLock::new(),
         }
@@ -140,7 +140,7 @@ impl System for RealSystem {
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError> {
         let (input, answers) = relay::standard_streams(call)?;
-        relay::relay_between(self, call, input, answers, gate)
+        relay::relay_plain_stream(self, call, input, answers, gate)
     }
 
     fn relay_frames(
@@ -149,7 +149,7 @@ impl System for RealSystem {
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError> {
         let (input, answers) = relay::standard_streams(call)?;
-        relay::relay_frames_between(self, call, input, answers, gate)
+        relay::relay_framed_stream(self, call, input, answers, gate)
     }
 
     fn send_stream(
@@ -200,12 +200,12 @@ impl System for RealSystem {
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         // The time is limited to a year, because a very long one would overflow the clock.
-        let until = now() + time.min(Duration::from_secs(365 * 86_400));
+        let until = steady_now() + time.min(Duration::from_secs(365 * 86_400));
         loop {
             if self.is_stop_requested() {
                 return SleepEnd::Interrupted;
             }
-            let time_left = until.saturating_duration_since(now());
+            let time_left = until.saturating_duration_since(steady_now());
             if time_left.is_zero() {
                 return SleepEnd::Elapsed;
             }
@@ -353,6 +353,6 @@ impl Default for Timeouts {
     clippy::disallowed_methods,
     reason = "this is the steady clock of System"
 )]
-pub(crate) fn now() -> Instant {
+pub(crate) fn steady_now() -> Instant {
     Instant::now()
 }

@@ -18,7 +18,7 @@ use self::answers::Answers;
 use self::memory::MemoryStream;
 use crate::core::protocol::STOPPED_AS_ASKED;
 use crate::system::process;
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::wire::receiver;
 use crate::system::{Call, CallError, Flow, Output, StreamStage, System};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -41,7 +41,7 @@ pub(crate) fn standard_streams(call: &Call) -> Result<(File, File), CallError> {
 }
 
 /// Relays a plain memory stream. `input` comes from the source, and `answers` goes to it.
-pub(crate) fn relay_between(
+pub(crate) fn relay_plain_stream(
     real: &RealSystem,
     call: &Call,
     input: File,
@@ -53,7 +53,7 @@ pub(crate) fn relay_between(
 
 /// Relays a memory stream that comes in frames: decodes them, and sends receipts. If a frame is
 /// bad, the `stderr` of the result says so.
-pub(crate) fn relay_frames_between(
+pub(crate) fn relay_framed_stream(
     real: &RealSystem,
     call: &Call,
     frames: File,
@@ -87,7 +87,7 @@ fn relay(
     let exit_fd = process::exit_fd(&child);
     let mut memory = child.stdin.take().map(|xl| MemoryStream::new(input, xl));
     answers.from_xl = child.stdout.take();
-    let mut last_heard = now();
+    let mut last_heard = steady_now();
     let mut is_cancelled = false;
     let status = loop {
         // The source's silence counts only while xl takes data. While the pipe to xl is full, as
@@ -96,7 +96,7 @@ fn relay(
         let silence_left = real
             .timeouts
             .sender_silence
-            .saturating_sub(now() - last_heard);
+            .saturating_sub(steady_now() - last_heard);
         let limit = is_senders_turn.then_some(silence_left);
         let xl_exit = exit_fd.as_ref().map(|fd| fd.as_fd());
         let [has_memory, has_answer, has_ended] =
@@ -115,7 +115,7 @@ fn relay(
 
         // End the migration if the source has gone silent, or a signal cancels it.
         if has_memory || has_answer {
-            last_heard = now();
+            last_heard = steady_now();
         } else if is_senders_turn && silence_left.is_zero() {
             real.log("migrate2: the sender has gone silent, ending the migration");
             answers.discard_rest();

@@ -6,7 +6,7 @@
 
 use crate::system::files::FileInFolder;
 use crate::system::process::{self, POLL_INTERVAL};
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::signals::is_readable;
 use crate::system::{Call, CallError, Input, Output};
 use rustix::buffer::spare_capacity;
@@ -96,9 +96,9 @@ impl ChildProgram {
     /// Reads what is left when it has ended, without waiting long: a child of the program may keep
     /// the pipe open, such as xl's monitor, which runs as long as the domU.
     pub(crate) fn read_rest(&mut self, real: &RealSystem) {
-        let until = now() + real.timeouts.late_output;
-        while !self.read() && !self.has_printed_too_much() && now() < until {
-            let time_left = until.saturating_duration_since(now());
+        let until = steady_now() + real.timeouts.late_output;
+        while !self.read() && !self.has_printed_too_much() && steady_now() < until {
+            let time_left = until.saturating_duration_since(steady_now());
             let outputs = [&self.out.pipe, &self.err.pipe].into_iter().flatten();
             real.signals.wait_for(outputs.map(AsFd::as_fd), time_left);
         }
@@ -132,15 +132,15 @@ impl ChildProgram {
             (Signal::KILL, real.timeouts.after_sigkill),
         ] {
             self.send_signal(signal);
-            let until = now() + time;
-            while now() < until {
+            let until = steady_now() + time;
+            while steady_now() < until {
                 if !matches!(self.status(), Ok(None)) {
                     return true;
                 }
                 // Wait only for its exit. Its outputs are not read here, so they would end every
                 // wait at once.
                 let exit = self.exit_fd.iter().map(AsFd::as_fd);
-                let time_left = until.saturating_duration_since(now());
+                let time_left = until.saturating_duration_since(steady_now());
                 let at_most = if self.exit_fd.is_some() {
                     time_left
                 } else {

@@ -12,11 +12,11 @@
 //! A **tick** is a regular event, at which the bytes through the transport are counted.
 
 use crate::system::process;
-use crate::system::real::{RealSystem, Timeouts, now};
+use crate::system::real::{RealSystem, Timeouts, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
 use crate::system::service;
 use crate::system::transport::Transport;
-use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, limit_of_silence};
+use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, silence_limit_in_force};
 use rustix::process::Signal;
 use std::iter;
 use std::time::{Duration, Instant};
@@ -57,15 +57,15 @@ pub(crate) fn watch(
         program,
         on_event,
         has_caller_stopped_it: false,
-        started: now(),
-        last_progress_at: now(),
+        started: steady_now(),
+        last_progress_at: steady_now(),
         sent_at_last_progress: 0,
         silence_limit: call.silence_limit,
         kill_step: KillStep::TerminateTransport,
         kill_step_due: None,
         grace_until: None,
     };
-    let mut next_tick = now() + real.timeouts.tick;
+    let mut next_tick = steady_now() + real.timeouts.tick;
     let mut was_signalled = real.is_stop_requested();
     let status = loop {
         // Report what both programs have printed.
@@ -83,16 +83,16 @@ pub(crate) fn watch(
         // SIGINT or SIGTERM to this process causes a tick at once. The caller then decides whether
         // to stop.
         let is_signalled = real.is_stop_requested();
-        if now() >= next_tick || is_signalled != was_signalled {
+        if steady_now() >= next_tick || is_signalled != was_signalled {
             watched.tick();
-            next_tick = now() + real.timeouts.tick;
+            next_tick = steady_now() + real.timeouts.tick;
             was_signalled = is_signalled;
         }
         let kill_step_due = watched.take_kill_step_if_due(real.timeouts)?;
 
         // Sleep until a program prints or ends, or a tick or a kill step is due.
         let wake_at = kill_step_due.map_or(next_tick, |due| due.min(next_tick));
-        let time_left = wake_at.saturating_duration_since(now());
+        let time_left = wake_at.saturating_duration_since(steady_now());
         let others = companion.iter().map(|companion| &companion.program);
         running::wait_for(real, iter::once(&watched.program).chain(others), time_left);
     };
@@ -133,7 +133,7 @@ impl<'a> CompanionProgram<'a> {
         // The companion's success means that the guest was asked to suspend. If `xl` were killed
         // during the suspend, nothing would resume the guest.
         if matches!(status, Ok(Some(status)) if status.success()) {
-            watched.grace_until = Some(now() + watched.call.grace_after_companion);
+            watched.grace_until = Some(steady_now() + watched.call.grace_after_companion);
         }
         self.program.read();
         // Only complete lines count, and their text need not be kept.
@@ -201,7 +201,7 @@ impl WatchedProgram<'_> {
         let ChildProgram { out, err, .. } = &mut self.program;
         let lines = [out, err].map(|printed| printed.take_new_lines(has_ended, KEPT_OUTPUT_BYTES));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
-            self.last_progress_at = now();
+            self.last_progress_at = steady_now();
             if let Some(after) = self.call.silence_limit_after
                 && line.contains(after.line)
             {
@@ -216,7 +216,7 @@ impl WatchedProgram<'_> {
         self.transport.find_process();
         if let Some(sent) = self.transport.bytes_read() {
             if is_progress(sent, self.sent_at_last_progress) {
-                self.last_progress_at = now();
+                self.last_progress_at = steady_now();
                 self.sent_at_last_progress = sent;
             }
             self.emit(ProgramEvent::BytesSent(sent));
@@ -234,11 +234,11 @@ impl WatchedProgram<'_> {
     /// program, or that breaks a limit. Returns when to call this again; `None` without a limit.
     fn take_kill_step_if_due(&mut self, timeouts: Timeouts) -> Result<Option<Instant>, CallError> {
         let due = match self.kill_step_due {
-            None if self.has_caller_stopped_it => Some(now()),
+            None if self.has_caller_stopped_it => Some(steady_now()),
             None => self.deadline(),
             Some(due) => Some(due),
         };
-        if due.is_none_or(|due| now() < due) {
+        if due.is_none_or(|due| steady_now() < due) {
             return Ok(due);
         }
         // Without a transport, its steps are skipped.
@@ -250,13 +250,13 @@ impl WatchedProgram<'_> {
         }
         // While the guest is suspending, the step against the program itself is put off.
         if self.kill_step == KillStep::TerminateProgram
-            && self.grace_until.is_some_and(|until| now() < until)
+            && self.grace_until.is_some_and(|until| steady_now() < until)
         {
             self.kill_step_due = self.grace_until;
             return Ok(self.kill_step_due);
         }
         let wait = self.take_kill_step(timeouts)?;
-        self.kill_step_due = Some(now() + wait);
+        self.kill_step_due = Some(steady_now() + wait);
         Ok(self.kill_step_due)
     }
 
@@ -292,7 +292,7 @@ impl WatchedProgram<'_> {
         let (progress_at, sent) = (self.last_progress_at, self.sent_at_last_progress);
         // The target receives one domU after the other. While so little was sent that this one may
         // still wait for its turn, `queue_limit` replaces the limit of silence.
-        let silence_limit = limit_of_silence(self.silence_limit, call.queue_limit, sent);
+        let silence_limit = silence_limit_in_force(self.silence_limit, call.queue_limit, sent);
         let total_deadline = call.limit.and_then(|limit| self.started.checked_add(limit));
         let silence_deadline = silence_limit.and_then(|limit| progress_at.checked_add(limit));
         total_deadline.into_iter().chain(silence_deadline).min()

@@ -39,7 +39,7 @@ pub(super) fn finish_arrival(
     for action in arrival::cleanup_steps(&snapshot, peer) {
         let action_context = ActionContext {
             domu: domu.clone(),
-            peer: peer.clone(),
+            partner: peer.clone(),
             toolstack: context.toolstack,
             drbd: Some(host_state.drbd.clone()),
             replicas: snapshot.replicas.clone(),

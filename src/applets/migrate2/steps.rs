@@ -169,7 +169,7 @@ fn resources_of_action(action: &Action) -> Vec<ResourceName> {
         | Action::Resume { .. }
         | Action::StopReceiver
         | Action::RecordArrival
-        | Action::CancelIncoming => vec![],
+        | Action::EndArrivalOrVisit => vec![],
     }
 }
 
@@ -185,7 +185,7 @@ fn perform_for_peer(
     // with the state of DRBD that it was checked against. Any other action reads DRBD anew.
     let action_context = ActionContext {
         domu: domu.clone(),
-        peer: peer.clone(),
+        partner: peer.clone(),
         toolstack: context.toolstack,
         drbd: is_bookkeeping(action).then(|| host_state.drbd.clone()),
         replicas: vec![],

@@ -77,7 +77,7 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         );
     }
     let (system, peer) = (context.system, &args.host);
-    let us = ping::own_name_unless_peer(system, peer)?;
+    let us = ping::own_name_distinct_from(system, peer)?;
     // The duplicate of the state file names this host. With it, a state file that is later copied
     // here from another host is recognised.
     status_file::ensure_duplicate(system).map_err(failed)?;
@@ -164,7 +164,7 @@ fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String>
         Ok(sources) => Ok(join(sources, ",")),
         Err(SourceAddressError::UnresolvedName(name)) => {
             let failure = Failure::new(Exit::Unreachable, msg!("{} has no address", name));
-            Err(failure.with_advice(ssh::no_such_host(peer)))
+            Err(failure.with_advice(ssh::no_such_host_advice(peer)))
         }
         Err(SourceAddressError::Other(why)) => Err(failed(msg!(
             "unknown from which address this host connects to {}: {}\n  Name it: {} --from ADDRESS",

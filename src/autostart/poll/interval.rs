@@ -49,7 +49,7 @@ impl TurnPauses {
             pause = pause.min(Duration::from_secs(REBOOT_GRACE_SECONDS));
         }
         // A peer has just become Primary. If it still is after this, the domU is left to it.
-        if round.boot_state.awaits_a_peers_start() {
+        if round.boot_state.has_unconfirmed_start_on_peer() {
             pause = pause.min(Duration::from_secs(PEER_PRIMARY_SETTLE_SECONDS));
         }
         pause

@@ -108,7 +108,7 @@ impl<'a> ConfigChecker<'a> {
         let wanted = WantedStart::with_saved_trust_quorum(planned, self.cause, boot_state);
         let no_answers = PeerAnswers::default();
         let decision = wanted.preview_decision(system, self.host_state, boot_state, &no_answers);
-        matches!(decision, Decision::Claim(_))
+        matches!(decision, Decision::MayStart(_))
     }
 
     /// Decides about one config, and claims the disks if its domU may start. The error is the
@@ -127,7 +127,7 @@ impl<'a> ConfigChecker<'a> {
             }
             Err(why) => return Err(StartOutcome::Decided(Decision::Fault(why.into()))),
         };
-        if let Some(id) = conflicts::cluster_resource(system, &planned.domu) {
+        if let Some(id) = conflicts::pacemaker_resource_of(system, &planned.domu) {
             let what = msg!("Pacemaker runs it (resource {})", id);
             let folder = autostart_files::FOLDER;
             let fix = Advice::Fix(format!("mv -i {folder}/{file} /etc/xen/"));
@@ -163,7 +163,7 @@ impl<'a> ConfigChecker<'a> {
             .iter()
             .map(|claim| claim.begin_history_entry(context).at_boot(context))
             .collect();
-        let results = claim::create(context.system, claims, &mut self.round.boot_state);
+        let results = claim::create_all(context.system, claims, &mut self.round.boot_state);
         for ((planned, result), recording) in results.into_iter().zip(recordings) {
             // Only a successful start goes into the history. One that fails is tried again and
             // again, and would fill it.

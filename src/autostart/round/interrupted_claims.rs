@@ -71,7 +71,7 @@ fn restore(
     resource: &ResourceName,
     domu: &DomuName,
 ) -> Result<(), Message> {
-    let snapshot = host_state.drbd.replica_without_options(resource);
+    let snapshot = host_state.drbd.resource_without_options(resource);
     let is_up = snapshot.is_some_and(|snapshot| snapshot.replica.is_up());
     // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
     // After a read error it may only seem to be down.

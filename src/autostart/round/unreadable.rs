@@ -57,7 +57,7 @@ pub(super) fn forget_missing_configs(
     let files: BTreeSet<&String> = configs.iter().map(|(file, _)| file).collect();
     // A domU that was taken over drops out of `configs` when it is left to its home again. That is
     // no lost file, so it is removed first, even if it waits.
-    boot_state.forget_returned_takeovers(&files);
+    boot_state.forget_ended_takeovers(&files);
     let keeps_waiting_domus = !matches!(trigger, RoundTrigger::Start(_));
     let kept_although_missing = boot_state.retain_configs(&files, keeps_waiting_domus);
     for file in kept_although_missing {

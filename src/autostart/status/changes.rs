@@ -7,7 +7,7 @@
 //!
 //! * `Claim`: the domU is down, and may be started. `Wait`: that is not certain.
 //! * `Exists`: it is on this host. `Migrated`: the state file has it on another.
-//! * `Ignored`: it is left alone, because another host uses it, or it was stopped on purpose.
+//! * `LeftAlone`: it is left alone, because another host uses it, or it was stopped on purpose.
 //! * `Fault`: its config cannot be used.
 
 use super::input::StatusInput;
@@ -107,7 +107,7 @@ fn with_present_states(
         return Some(BTreeMap::new());
     }
     let names: Vec<DomuName> = differing.iter().map(|found| found.domu.clone()).collect();
-    let status = LocalStatus::of(context, host_state, &names).ok()?;
+    let status = LocalStatus::from_host_state(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
     // `status` has the domUs in the order of `names`.
     for (found, domu) in differing.into_iter().zip(status.domus()) {
@@ -130,7 +130,7 @@ fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decis
         // The roles of a shared resource do not show where a domU runs.
         _ if is_shared_only(&planned.disks) => true,
         // DRBD allows a start, but in two cases an answer is likely to forbid it.
-        Decision::Claim(_) => {
+        Decision::MayStart(_) => {
             // The last check may have found the domU running on another host, with other disks than
             // its config here names. That is a `Fault`, which the disks here do not show.
             let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
@@ -138,7 +138,7 @@ fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decis
             let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
             was_fault || has_local_disk
         }
-        Decision::Wait(_) | Decision::Migrated(_) | Decision::Ignored(_) | Decision::Fault(_) => {
+        Decision::Wait(_) | Decision::Migrated(_) | Decision::LeftAlone(_) | Decision::Fault(_) => {
             false
         }
     }
@@ -156,7 +156,7 @@ fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     }
     // The reason for a decision counts too if it may name the host that has the domU, or if it says
     // what the domU still waits for. Otherwise only the column STATE is compared.
-    let may_name_host = matches!(now, Decision::Ignored(_) | Decision::Migrated(_));
+    let may_name_host = matches!(now, Decision::LeftAlone(_) | Decision::Migrated(_));
     let was_waiting = !last.is_final();
     let outcome_now = StartOutcome::Decided(now.clone());
     if may_name_host || was_waiting {
@@ -196,7 +196,7 @@ impl CurrentStatus {
         // so they get the state that `xen-migrate status` shows.
         match &change.decision {
             // It is down and could be started, so say how.
-            Decision::Claim(_) => {
+            Decision::MayStart(_) => {
                 let down = DownDomu::on_this_host(&change.domu, WhyDown::MaybeOnPurpose);
                 status.diagnostic.note = Note::new(Message::default(), [how_to_start(down)]);
                 status.state = change.state.cell();
@@ -213,7 +213,7 @@ impl CurrentStatus {
             Decision::Fault(_)
             | Decision::Exists(_)
             | Decision::Migrated(_)
-            | Decision::Ignored(_) => {}
+            | Decision::LeftAlone(_) => {}
         }
         status
     }

@@ -165,7 +165,7 @@ fn needs_an_admin(decisions: &DomuDecisions, change: Option<&ChangedDomu>) -> bo
     match &change.decision {
         // The daemon had finished with this domU, and now a start would be allowed (`Claim`) or
         // would have to wait. Somebody may have shut it down on purpose in between.
-        Decision::Claim(_) | Decision::Wait(_) => false,
+        Decision::MayStart(_) | Decision::Wait(_) => false,
         decision => !decision.is_healthy(),
     }
 }

@@ -38,7 +38,7 @@ impl BatchRun<'_> {
         // At a shutdown, `xendomains` stops the domains that were not selected.
         let is_complete = not_tried.is_empty()
             && (candidates.unselected_domains.is_empty() || self.request.is_shutdown());
-        let exit = if is_complete && reasons_to_stay_up.is_empty() {
+        let exit = if is_complete && reasons_to_stay_up.allows_going_down() {
             Exit::Done
         } else {
             Exit::PartlyFailed
@@ -81,7 +81,7 @@ impl BatchRun<'_> {
         }
         self.print_reasons_to_stay_up(&reasons_to_stay_up);
         // A run that has not moved all domUs keeps the exit code of that failure.
-        let must_stay_up = has_moved_all && !reasons_to_stay_up.is_empty();
+        let must_stay_up = has_moved_all && !reasons_to_stay_up.allows_going_down();
         if must_stay_up {
             exit = Exit::PartlyFailed;
         }

@@ -4,7 +4,7 @@
 //! A domU that cannot migrate is either *blocked* or *skipped*. A blocked one makes the run refuse
 //! its plan, unless `--partial` is given. A skipped one holds up no other domU.
 
-use crate::batch::candidates::{Candidates, blocked_by};
+use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::recover_first::Recovery;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BlockedDomu;
@@ -24,7 +24,9 @@ impl BatchRun<'_> {
     pub(super) fn recover_and_inspect(&mut self) -> CommandResult<(Recovery, Candidates)> {
         let (mut recovery, mut candidates) = self.recover_and_inspect_once()?;
         let all_can_migrate = candidates.skipped.is_empty()
-            && candidates.plan(&self.tried_migrations).can_migrate_all();
+            && candidates
+                .plan_without(&self.tried_migrations)
+                .can_migrate_all();
         // The second inspection recovers again, so it would repeat a recovery that has just failed.
         let has_recovery_failed = !recovery.blocked_domus.is_empty();
         if !all_can_migrate && !has_recovery_failed {
@@ -35,7 +37,7 @@ impl BatchRun<'_> {
             recovery.was_tried |= was_tried;
         }
         // A domU whose recovery has failed is blocked, like one that has no host to go to.
-        candidates.no_route.append(&mut recovery.blocked_domus);
+        candidates.blocked_domus.append(&mut recovery.blocked_domus);
         // The notes of the recovery come first.
         candidates.notes.splice(0..0, recovery.notes.drain(..));
         Ok((recovery, candidates))
@@ -79,7 +81,7 @@ impl BatchRun<'_> {
         for wanted in requests.extract_if(.., |wanted| self.given_up_domus.contains(&wanted.domu)) {
             let see = OwnCommand::History(&wanted.domu).as_see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
-            skipped.push(blocked_by(&wanted.domu, &self.here.host, why));
+            skipped.push(domu_blocked_by(&wanted.domu, &self.here.host, why));
         }
     }
 
@@ -98,7 +100,7 @@ impl BatchRun<'_> {
         {
             if let Some((why, advice)) = externally_managed.short_refusal(domu) {
                 let why = Objection::new(Check::Domu, why, advice);
-                skipped.push(blocked_by(domu, &self.here.host, why));
+                skipped.push(domu_blocked_by(domu, &self.here.host, why));
             }
         }
     }

@@ -55,7 +55,7 @@ pub(crate) fn run(
     }
 
     let (recovery, candidates) = run.recover_and_inspect()?;
-    let mut plan = candidates.plan(&run.tried_migrations);
+    let mut plan = candidates.plan_without(&run.tried_migrations);
     // Under a deadline the smallest domUs go first, so print the plan in that order.
     if run.deadline().is_some() {
         plan.moves.sort_by_key(|planned| planned.copied_mib);
@@ -142,11 +142,11 @@ impl BatchRun<'_> {
             if self.context.should_stop() || result.is_aborted || result.to_replan.is_empty() {
                 break;
             }
-            self.inspect_here_again()?;
+            self.inspect_here_after_migrations()?;
             let candidates = self
                 .inspect(&progress.result.to_replan)
                 .map_err(inspection_failure)?;
-            let plan = candidates.plan(&self.tried_migrations);
+            let plan = candidates.plan_without(&self.tried_migrations);
             if plan.moves.is_empty() {
                 break;
             }

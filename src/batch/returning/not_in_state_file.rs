@@ -5,7 +5,7 @@
 //! skipped, and so are those of which it is unknown whether they run.
 
 use super::{reverse_advice, snapshot_request, where_advice};
-use crate::batch::candidates::{Candidates, blocked_by};
+use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -53,7 +53,9 @@ impl BatchRun<'_> {
                 RunsWhere::Nowhere => {}
                 RunsWhere::Unknown => {
                     let objection = peer_unreachable_objection(domu);
-                    candidates.skipped.push(blocked_by(domu, us, objection));
+                    candidates
+                        .skipped
+                        .push(domu_blocked_by(domu, us, objection));
                 }
             }
         }
@@ -71,7 +73,9 @@ impl BatchRun<'_> {
         for domu in elsewhere {
             let what = msg!("running elsewhere, but not migrated from here");
             let objection = Objection::new(Check::Domu, what, advice.clone());
-            candidates.skipped.push(blocked_by(domu, us, objection));
+            candidates
+                .skipped
+                .push(domu_blocked_by(domu, us, objection));
         }
         Ok(())
     }

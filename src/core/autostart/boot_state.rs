@@ -176,14 +176,14 @@ impl BootState {
     /// `two_primaries`: nothing else would keep the domU from running twice after such a reboot.
     /// That is so if one of its own resources allows two Primaries. It is also so on a shared
     /// resource with xend, which does not tell of a guest that is between two domains.
-    pub fn delay_claim(
+    pub fn delay_claim_if_maybe_rebooting(
         &mut self,
         file: &str,
         now: Moment,
         decision: Decision,
         two_primaries: bool,
     ) -> Decision {
-        let is_claim = matches!(decision, Decision::Claim(_));
+        let is_claim = matches!(decision, Decision::MayStart(_));
         let may_be_rebooting = self.may_be_rebooting(file, now, two_primaries);
         if !(is_claim && may_be_rebooting) {
             self.maybe_rebooting.remove(file);
@@ -204,7 +204,7 @@ impl BootState {
             match &last.outcome {
                 // Its disks were Primary there at the last check. They may have become free only a
                 // moment ago, so the delay begins now, however old that check is.
-                StartOutcome::Decided(Decision::Ignored(reason))
+                StartOutcome::Decided(Decision::LeftAlone(reason))
                     if !reason.is_stopped_on_purpose =>
                 {
                     return true;
@@ -235,12 +235,12 @@ impl BootState {
 
     /// Whether a domU seems to run on a peer, but for less than [`PEER_PRIMARY_SETTLE_SECONDS`] so
     /// far. DRBD sends no event when that time is over.
-    pub(crate) fn awaits_a_peers_start(&self) -> bool {
+    pub(crate) fn has_unconfirmed_start_on_peer(&self) -> bool {
         let mut waiting = self
             .waiting_domus()
             .filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| match &last.outcome {
-            StartOutcome::Decided(Decision::Ignored(reason)) => reason.is_healthy,
+            StartOutcome::Decided(Decision::LeftAlone(reason)) => reason.is_healthy,
             _ => false,
         })
     }
@@ -300,7 +300,7 @@ impl BootState {
 
     /// Removes the domUs whose takeover has ended: those that are listed as taken over, and whose
     /// config is not among `files`.
-    pub(crate) fn forget_returned_takeovers(&mut self, files: &BTreeSet<&String>) {
+    pub(crate) fn forget_ended_takeovers(&mut self, files: &BTreeSet<&String>) {
         self.domus
             .retain(|file, _| !is_key_of_takeover(file) || files.contains(file));
     }
@@ -384,9 +384,10 @@ mod tests {
     #[test]
     fn a_claim_waits_a_minute_after_a_primary_elsewhere() {
         let mut boot_state = BootState::default();
-        let claim = || Decision::Claim(msg!("every peer is Secondary"));
+        let claim = || Decision::MayStart(msg!("every peer is Secondary"));
         let mut decided = |now: u64, observed: Decision| {
-            let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, false);
+            let decision =
+                boot_state.delay_claim_if_maybe_rebooting("web.cfg", Moment(now), observed, false);
             boot_state.record_outcome(
                 "web.cfg",
                 Some("web"),
@@ -396,7 +397,7 @@ mod tests {
             (decision.json_name(), boot_state.awaits_a_reboot())
         };
         let ignored = || {
-            Decision::Ignored(NoStartReason {
+            Decision::LeftAlone(NoStartReason {
                 evidence: msg!("r0 is Primary there").into(),
                 is_healthy: true,
                 is_stopped_on_purpose: false,
@@ -424,12 +425,13 @@ mod tests {
     fn the_first_claim_waits_if_two_primaries_are_always_allowed() {
         let mut boot_state = BootState::default();
         let mut decided = |now: u64, observed: Decision| {
-            let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, true);
+            let decision =
+                boot_state.delay_claim_if_maybe_rebooting("web.cfg", Moment(now), observed, true);
             let outcome = StartOutcome::Decided(decision.clone());
             boot_state.record_outcome("web.cfg", Some("web"), Moment(now), outcome);
             decision.json_name()
         };
-        let claim = || Decision::Claim(msg!("every peer is Secondary"));
+        let claim = || Decision::MayStart(msg!("every peer is Secondary"));
         assert_eq!(decided(0, Decision::wait(msg!("not connected"))), "wait");
         assert_eq!(decided(900, claim()), "wait");
         assert_eq!(decided(959, claim()), "wait");
@@ -438,7 +440,7 @@ mod tests {
 
     #[test]
     fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
-        let ignored = StartOutcome::Decided(Decision::Ignored(NoStartReason {
+        let ignored = StartOutcome::Decided(Decision::LeftAlone(NoStartReason {
             evidence: msg!("r0 is Primary there").into(),
             is_healthy: true,
             is_stopped_on_purpose: false,
@@ -447,14 +449,14 @@ mod tests {
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
             boot_state.record_outcome("web.cfg", Some("web"), Moment(now), ignored.clone());
             assert_eq!(boot_state.has_pending_work(), waits, "{now}");
-            assert_eq!(boot_state.awaits_a_peers_start(), waits, "{now}");
+            assert_eq!(boot_state.has_unconfirmed_start_on_peer(), waits, "{now}");
         }
     }
 
     #[test]
     fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
         let ignored = || {
-            StartOutcome::Decided(Decision::Ignored(NoStartReason {
+            StartOutcome::Decided(Decision::LeftAlone(NoStartReason {
                 evidence: msg!("r0 is Primary here and there").into(),
                 is_healthy: false,
                 is_stopped_on_purpose: false,

@@ -70,7 +70,7 @@ pub struct Drawbacks {
     /// The host has no uplink for the network of the domU.
     pub lacks_uplink: bool,
     /// A [`Check::Config`] has failed: for example, the host's config differs or is missing.
-    pub has_other_config: bool,
+    pub has_config_problem: bool,
     /// `migrate ALL` has emptied the host, so somebody may be about to reboot it. It is also set
     /// for a host that is shutting down.
     pub may_go_down: bool,
@@ -158,7 +158,7 @@ impl Drawbacks {
             msg!("a copy to {} would miss the deadline", host)
         } else if self.lacks_uplink {
             msg!("{} has no uplink for it", host)
-        } else if self.has_other_config {
+        } else if self.has_config_problem {
             msg!("{} has another config for it", host)
         } else {
             msg!("{} was emptied, and may reboot", host)

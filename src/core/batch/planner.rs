@@ -55,7 +55,7 @@ impl Planner {
         let mut objections = precheck::objections(source, Some(target), migration, ignored);
         // Memory is checked by `BatchPlan::make`, for all domUs together.
         objections.retain(|objection| objection.check != Check::Memory);
-        precheck::note_if_cold_works(&mut objections, source, target, migration, ignored);
+        precheck::mark_if_cold_works(&mut objections, source, target, migration, ignored);
         let mut drawbacks = Drawbacks {
             is_too_slow: self.is_too_slow(source, &migration.to),
             may_go_down: target.may_go_down,
@@ -66,7 +66,7 @@ impl Planner {
         // may come back.
         if self.rules.is_shutdown {
             drawbacks.lacks_uplink = objections.iter().any(|objection| objection.is_lost_uplink);
-            drawbacks.has_other_config = objections
+            drawbacks.has_config_problem = objections
                 .iter()
                 .any(|objection| objection.check == Check::Config);
             objections

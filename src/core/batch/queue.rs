@@ -73,7 +73,7 @@ impl Queues {
 
     /// Begins the largest migration to the free target with the most memory left to copy, and
     /// returns its number. `None`: no migration can begin now.
-    pub fn begin_next(&mut self) -> Option<usize> {
+    pub fn begin_largest(&mut self) -> Option<usize> {
         let total_size = |queue: &[QueuedMove]| queue.iter().map(|queued| queued.size).sum::<u64>();
         // A running migration counts as half done.
         let still_to_copy = |target: usize| {
@@ -146,7 +146,7 @@ impl Queues {
     /// is printed in this order.
     pub(crate) fn sequential_order(mut self) -> Vec<usize> {
         let mut order = Vec::new();
-        while let Some(next) = self.begin_next() {
+        while let Some(next) = self.begin_largest() {
             order.push(next);
             self.mark_ended(next);
         }
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn begin_all(queues: &mut Queues) -> Vec<usize> {
-        std::iter::from_fn(|| queues.begin_next()).collect()
+        std::iter::from_fn(|| queues.begin_largest()).collect()
     }
 
     #[test]
@@ -225,10 +225,10 @@ mod tests {
         assert_eq!(begin_all(&mut queues), [2, 1]);
         queues.drop_waiting_for(1);
         queues.mark_ended(1);
-        assert_eq!(queues.begin_next(), Some(0));
+        assert_eq!(queues.begin_largest(), Some(0));
         queues.drop_all_waiting();
         queues.mark_ended(0);
         queues.mark_ended(2);
-        assert_eq!(queues.begin_next(), None);
+        assert_eq!(queues.begin_largest(), None);
     }
 }

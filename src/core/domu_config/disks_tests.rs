@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::Options;
 use crate::core::migration::testing;
-use crate::core::snapshot::{DiskSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, own_resources_of};
 
 fn res(name: &str) -> ResourceName {
     name.parse().unwrap()
@@ -415,7 +415,7 @@ fn resources(disks: &[DomainDisk], configured: &[ResourceConfig]) -> Vec<Resourc
             ..testing::disk(None)
         });
     }
-    resources_of(&observed).into_iter().cloned().collect()
+    own_resources_of(&observed).into_iter().cloned().collect()
 }
 
 #[test]

@@ -18,7 +18,9 @@
 mod advice;
 mod link_end;
 
-pub(crate) use advice::{command, commands, guard_adjust_advice, guard_connect_advice};
+pub(crate) use advice::{
+    command_for_peer, commands_for_links, guard_adjust_advice, guard_connect_advice,
+};
 pub(crate) use link_end::LinkEnd;
 
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};

@@ -29,7 +29,7 @@ pub(crate) struct HostReplica<'a> {
     pub host: &'a HostName,
     pub replica: &'a Replica,
     /// The resource as that host's drbd.conf has it.
-    pub file: &'a ResourceConfig,
+    pub configured: &'a ResourceConfig,
 }
 
 /// Why blocks are marked as out of sync between two disks.
@@ -255,13 +255,13 @@ impl<'a> HostReplica<'a> {
         HostReplica {
             host,
             replica: &resource.replica,
-            file: &resource.configured,
+            configured: &resource.configured,
         }
     }
 
     /// This host's connections to the other hosts of the resource.
     fn links(self) -> Vec<DrbdLink<'a>> {
-        links(self.replica, Some(self.file))
+        links(self.replica, Some(self.configured))
     }
 
     /// This host's connection to the other one, as the kernel shows it.
@@ -290,7 +290,7 @@ impl<'a> HostReplica<'a> {
 
     /// Whether this host's drbd.conf has no `verify-alg` for the connection to the other.
     fn cannot_verify(self, other: HostReplica<'_>) -> bool {
-        let section = self.file.peer_on(other.host);
+        let section = self.configured.peer_on(other.host);
         section.is_some_and(|section| section.has_no_verify_alg)
     }
 
@@ -298,7 +298,7 @@ impl<'a> HostReplica<'a> {
     /// or more disks, and DRBD must show the two as in sync. They are expected to differ during a
     /// resync, or while a Primary writes to only one of them.
     fn is_comparable_with(self, other: HostReplica<'_>) -> bool {
-        self.replica.may_have_hidden_mismatch(self.file)
+        self.replica.may_have_hidden_mismatch(self.configured)
             && !self.replica.is_resync_target()
             && self.peer(other).is_some_and(Peer::is_in_sync)
             && self.reaches_primaries_of(other)
@@ -361,7 +361,7 @@ impl<'a> HostReplica<'a> {
         let connection = self
             .peer(other)
             .map_or(other.host.as_str(), Peer::display_name);
-        let command = verify::resync_command(self.file, connection);
+        let command = verify::resync_command(self.configured, connection);
         let may_be_cancelled_resync =
             self.out_of_sync_kib_with(other) > 0 && self.third_disk_agrees_with_both(other);
         if may_be_cancelled_resync {

@@ -62,7 +62,7 @@ impl Three {
         find_mismatches(&[0, 1, 2].map(|n| HostReplica {
             host: &self.hosts[n],
             replica: &self.replicas[n],
-            file: &self.files[n],
+            configured: &self.files[n],
         }))
     }
 

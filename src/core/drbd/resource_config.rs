@@ -71,7 +71,7 @@ impl ResourceConfig {
 
     /// The section of the only other host, whatever the file calls it. With several other hosts it
     /// is the section that names `host`.
-    pub(crate) fn peer_on_or_only_peer(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+    pub(crate) fn only_peer_or_peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         match self.peers.as_slice() {
             [only] => Some(only),
             _ => self.peer_on(host),

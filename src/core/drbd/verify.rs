@@ -48,7 +48,7 @@ pub(crate) fn report_differing_blocks(
         if let Err(refusal) = may_connect(&peer_end, &primary_end, ConnectIntent::GiveUpChanges) {
             return Some((what, refusal.advice_to_remove_policies()));
         }
-        let connect = connect::command(&resource.configured, peer);
+        let connect = connect::command_for_peer(&resource.configured, peer);
         format!("drbdadm disconnect {name} && {connect}")
     } else {
         // DRBD 8, and this host is Secondary. The repair above needs the sound disk to be Primary.

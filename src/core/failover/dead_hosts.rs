@@ -11,7 +11,7 @@
 //!   one more that is implied ([`DeadHosts::new`]).
 //!
 //! Each missing host must be declared, and no declared host may show a sign of life.
-//! [`DeadHosts::check`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
+//! [`DeadHosts::check_no_sign_of_life`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
 //! what the other hosts can reach.
 
 use super::{FailoverFacts, FailoverRefusal};
@@ -74,7 +74,7 @@ impl<'a> DeadHosts<'a> {
     }
 
     /// Refuses if a host that must be dead may be up, by what this host sees.
-    pub(super) fn check(&self) -> Result<(), FailoverRefusal> {
+    pub(super) fn check_no_sign_of_life(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         // A `--dead` that names a live host is refused, even if no disk has to be forced.
         for host in self.facts.named_dead {
@@ -156,7 +156,7 @@ impl<'a> DeadHosts<'a> {
 
     /// Whether the witnesses still have to be asked to probe one of the declared hosts. Only a
     /// forced start needs them, and there are none if no other host has answered.
-    pub(crate) fn lacks_probe_results(&self) -> bool {
+    pub(crate) fn must_ask_witnesses(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced_disks.is_empty()
             && !fleet.witnesses().is_empty()

@@ -56,7 +56,7 @@ pub(crate) struct Declaration {
     /// Those of `domus_left_down` for which one of `hosts` did not count as dead before. Nothing
     /// hints at newer data there. But if such a domU did run on that host while DRBD was
     /// disconnected, those writes are lost when the disks here get ahead.
-    pub possibly_stale_domus: Vec<DomuName>,
+    pub domus_that_may_lose_writes: Vec<DomuName>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
     pub domus_without_autostart: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
@@ -86,7 +86,7 @@ impl DomuAfterDeath {
         let is_left_down = orphans.counts_as_stopped_on_purpose(&domu.name);
         if is_left_down && is_newest_here(domu, dead) {
             DomuAfterDeath::LeftDownWithNewestData
-        } else if is_left_down || orphans.names().any(|name| *name == domu.name) {
+        } else if is_left_down || orphans.names_except_off().any(|name| *name == domu.name) {
             DomuAfterDeath::DownWithUnprovedData
         } else {
             DomuAfterDeath::NoOrphan
@@ -202,7 +202,7 @@ impl Declaration {
         self.domus_left_down.push(domu.name.clone());
         let absent = here.absent_hosts_not_declared_dead();
         if absent.iter().any(|host| has_host(&self.hosts, host)) {
-            self.possibly_stale_domus.push(domu.name.clone());
+            self.domus_that_may_lose_writes.push(domu.name.clone());
         }
     }
 

@@ -28,7 +28,7 @@ pub struct LocalFacts {
     /// What [`crate::core::start::may_start`] says of a failover.
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
-    pub disks_ahead_of_absent_hosts: Vec<ResourceName>,
+    pub consistent_but_newest_disks: Vec<ResourceName>,
     /// The operator of `failover ALL` has accepted data that may be the newest, but need not be.
     pub accepts_old_data: bool,
 }
@@ -64,10 +64,10 @@ fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
 /// Whether the disk here has the newest data, as far as this host can tell.
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
-        disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
+        disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
     // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
     // long another host goes on without it.
-    is_up_to_date && !disk.may_have_stale_data()
+    is_up_to_date && !disk.is_suspect_as_standalone()
 }
 
 /// Whether the data here may be the newest: each volume is UpToDate or Consistent.
@@ -85,8 +85,8 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
         }
         // The gate leaves the domU to another host. `is_healthy`: a disk is Primary there, and not
         // here as well. A domU that is only on shared resources is left out, because for it
-        // `Ignored` comes from another host's answer, and not from a role.
-        Decision::Ignored(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
+        // `LeftAlone` comes from another host's answer, and not from a role.
+        Decision::LeftAlone(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
                 evidence: found.evidence.to_message(),
@@ -141,7 +141,7 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
     warnings.extend(quorum_warning(disconnected.clone()));
     // If the data here is not known to be the newest, the dead host may have gone on alone.
     if disconnected.any(|disk| !is_newest(disk, local)) {
-        warnings.push(mutual_failover_warning());
+        warnings.push(dead_host_went_on_warning());
     }
     warnings
 }
@@ -162,7 +162,7 @@ pub(crate) fn quorum_warning<'a>(
 /// The warning for the case that this host was down or cut off first, and the one that is now dead
 /// has gone on without it. That host may have declared this one dead, and then does not wait for it
 /// when it boots.
-pub(crate) fn mutual_failover_warning() -> Message {
+pub(crate) fn dead_host_went_on_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
     )

@@ -27,7 +27,7 @@ pub(crate) use dead_hosts::{check_host_is_down, witness_doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
 pub(crate) use disks::{
-    async_protocol_warning, mutual_failover_warning, quorum_warning, unasked_tiebreaker_warnings,
+    async_protocol_warning, dead_host_went_on_warning, quorum_warning, unasked_tiebreaker_warnings,
 };
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub use local_domains::LocalDomains;
@@ -69,7 +69,7 @@ pub struct FailoverPlan {
     pub permit: Permit,
     /// The resources that may be used only because their absent hosts are declared dead
     /// ([`Proof::DeadPeers`]). Their promotion may be forced, but a shared one is not promoted.
-    pub forced_resources: Vec<ResourceName>,
+    pub dead_peer_resources: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
     pub dead_hosts: Vec<HostName>,
     /// The host that ran the domU last, if this host is its home. The start is then recorded in the
@@ -101,8 +101,8 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     // The hosts that must be dead may show no sign of life, neither here nor to a witness.
     let must_be_dead = DeadHosts::new(facts, &dead_peer_resources);
-    must_be_dead.check()?;
-    if must_be_dead.lacks_probe_results() {
+    must_be_dead.check_no_sign_of_life()?;
+    if must_be_dead.must_ask_witnesses() {
         return Ok(FailoverDecision::AskWitnesses(must_be_dead.declared_hosts));
     }
     let doubts_of_witnesses = must_be_dead.check_witnesses()?;
@@ -129,7 +129,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     Ok(FailoverDecision::Start(FailoverPlan {
         permit,
-        forced_resources: dead_peer_resources,
+        dead_peer_resources,
         dead_hosts,
         returns_from,
         warnings,

@@ -14,7 +14,7 @@ use FailoverRefusal as Refusal;
 /// What the host that decides makes of its own DRBD.
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
-        disks_ahead_of_absent_hosts: vec![],
+        consistent_but_newest_disks: vec![],
         accepts_old_data: false,
         disks: vec!["r0".parse().unwrap()],
         permit: may_start(&StartFacts {
@@ -86,7 +86,7 @@ fn testified(mut fleet: Fleet, reachability: Reachability) -> Fleet {
 fn a_domu_of_a_silent_host_is_started_by_force() {
     let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
     assert_eq!(
-        plan.forced_resources,
+        plan.dead_peer_resources,
         ["r0".parse::<ResourceName>().unwrap()]
     );
     assert_eq!(plan.dead_hosts, [host("beta")]);
@@ -98,7 +98,7 @@ fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
     let hosts = TestHosts::pair().state_entry("alpha", MigrationState::Away, "beta");
     assert!(
         plan(&hosts.asked("alpha", &[]), &[])
-            .forced_resources
+            .dead_peer_resources
             .is_empty()
     );
 }
@@ -273,7 +273,7 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
         "WARNING: the data of r0 here is older than on the dead host: its last writes are lost."
     );
     assert!(plan(&outdated, &[]).warnings.contains(&warning));
-    let careful = local_for(&outdated, StartCause::FailoverOfHost, &[]);
+    let careful = local_for(&outdated, StartCause::FailoverAll, &[]);
     assert!(matches!(
         decide_with(&outdated, &[], &careful),
         Err(Refusal::DataMayBeOld(_))

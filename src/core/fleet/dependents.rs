@@ -35,7 +35,7 @@ use crate::core::names::{HostName, ResourceName, add_host};
 pub(crate) struct DependencyFacts<'a> {
     pub replicas: &'a [Replica],
     /// The resources as drbd.conf here defines them.
-    pub files: &'a [ResourceConfig],
+    pub configured: &'a [ResourceConfig],
     /// For a dry run: the resources that will be in use on these hosts.
     pub planned_uses: &'a [(ResourceName, HostName)],
     /// The answers of the other hosts. `None`: no host was asked.
@@ -200,12 +200,12 @@ impl DependencyFacts<'_> {
         }
         let certainty = match self.reaction_of(link) {
             // The host is up, and may run the domU.
-            HostReaction::Answered | HostReaction::Failed => Certainty::IfUnaskedHostGoes,
+            HostReaction::Answered | HostReaction::Failed => Certainty::HostNotInspected,
             // Nothing shows that the host is up.
             HostReaction::Silent
             | HostReaction::NotAsked
             | HostReaction::NoKey
-            | HostReaction::NoDefiniteHost => Certainty::IfSilentHostIsUp,
+            | HostReaction::NoDefiniteHost => Certainty::HostMayBeDown,
         };
         Some(Dependent {
             name: self.name_to_report(resource, link),
@@ -218,7 +218,7 @@ impl DependencyFacts<'_> {
 
     /// The replica's resource as drbd.conf here defines it.
     fn configured_of(&self, replica: &Replica) -> Option<&ResourceConfig> {
-        let mut resources = self.files.iter();
+        let mut resources = self.configured.iter();
         resources.find(|configured| configured.resource == replica.resource)
     }
 

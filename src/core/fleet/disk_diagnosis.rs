@@ -12,7 +12,7 @@ mod lost_link;
 mod role;
 
 use super::disk_in_use::{
-    only_disk_disconnected_problem, replication_problems, unpromoted_target_problem,
+    failed_disk_with_absent_peer_problem, replication_problems, unpromoted_target_problem,
 };
 use super::links::DrbdLink;
 use super::location::Domu;
@@ -94,7 +94,7 @@ impl<'a> Domu<'a> {
         };
         // It is worse if the only other disks are on hosts that are not connected: the failed one
         // may have writes that they lack, and must not be replaced yet.
-        Some(only_disk_disconnected_problem(disk).unwrap_or(failed_on_host))
+        Some(failed_disk_with_absent_peer_problem(disk).unwrap_or(failed_on_host))
     }
 
     /// The problem of a disk that is StandAlone.
@@ -104,13 +104,13 @@ impl<'a> Domu<'a> {
         let is_tiebreaker = disk.is_diskless() && !on.has_config && on.domains.is_empty();
         if is_tiebreaker {
             let standalone = disk.links.iter().filter(|link| link.is_standalone());
-            let command = connect::commands(name, disk.configured, standalone);
+            let command = connect::commands_for_links(name, disk.configured, standalone);
             return Problem::TiebreakerStandAlone(name.clone(), command);
         }
         if is_cleanup_pending(on, disk) {
             return Problem::StandAloneAfterMigration;
         }
-        self.split_brain_suspect(on, disk)
+        self.may_run_twice_problem(on, disk)
             .unwrap_or(Problem::StandAlone)
     }
 
@@ -139,7 +139,7 @@ impl<'a> Domu<'a> {
     /// The problem that the domU may run twice. It runs here, and a link is StandAlone. So the host
     /// at the other end cannot see that the disk is in use, and may have started the domU too. That
     /// is only suspected of an unseen host, because the domains of the others are known.
-    pub(super) fn split_brain_suspect(
+    pub(super) fn may_run_twice_problem(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,

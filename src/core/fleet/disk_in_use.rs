@@ -20,7 +20,7 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     // `None` if the host has a release that does not send its drbd.conf.
     if disk.configured.is_some() && disk.has_failed() {
         // If no connected host can stand in for the failed disk, nothing else is reported.
-        if let Some(problem) = only_disk_disconnected_problem(disk) {
+        if let Some(problem) = failed_disk_with_absent_peer_problem(disk) {
             return vec![problem];
         }
         let Some(link) = link_to_good_disk(disk) else {
@@ -80,7 +80,7 @@ fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<
 /// The problem of a failed `disk` if no connected host has the data, and a host with a disk is not
 /// connected. The failed disk must not be replaced yet, because what was written since the
 /// disconnect is only on it. That also holds for a domU that is down.
-pub(super) fn only_disk_disconnected_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn failed_disk_with_absent_peer_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
     let disconnected = links.find(|link| !link.is_connected() && !link.is_diskless)?;
     if link_to_good_disk(disk).is_some() {

@@ -85,7 +85,7 @@ impl<'a> Domu<'a> {
 
     /// The name under which a host that has answered was reached.
     pub(crate) fn address_of(&self, host: &'a HostName) -> &'a HostName {
-        self.fleet.map_or(host, |fleet| fleet.address_of(host))
+        self.fleet.map_or(host, |fleet| fleet.contact_name_of(host))
     }
 
     /// Whether the given host was asked, and has answered.

@@ -62,7 +62,7 @@ pub(crate) enum FailoverObstacle {
     MarkedAsOff,
     /// The domU has left its home without a migration, so the home would take it for stopped.
     /// The host is that home.
-    UnknownAtHome(HostName),
+    TakenForStoppedAtHome(HostName),
     /// `failover ALL` would leave the domU out, because of what the list of the dying host says.
     Skipped(HostName, SkipReason),
 
@@ -113,7 +113,7 @@ impl FailoverObstacle {
                 | FailoverObstacle::NotReplicated(_)
                 | FailoverObstacle::NotPromoted(..)
                 | FailoverObstacle::MarkedAsOff
-                | FailoverObstacle::UnknownAtHome(_)
+                | FailoverObstacle::TakenForStoppedAtHome(_)
         )
     }
 
@@ -154,7 +154,7 @@ impl FailoverObstacle {
             }
             FailoverObstacle::NoQemu(host) => msg!("{} has no qemu, which an HVM domU needs", host),
             FailoverObstacle::MarkedAsOff => msg!("a standby takes it for stopped on purpose"),
-            FailoverObstacle::UnknownAtHome(host) => {
+            FailoverObstacle::TakenForStoppedAtHome(host) => {
                 msg!("its home {} would take it for stopped", host)
             }
             FailoverObstacle::Skipped(host, reason) => {
@@ -228,7 +228,7 @@ impl FailoverRisk {
             FailoverObstacle::NoQemu(host) => {
                 Advice::Do(msg!("Install it on {} (Debian: qemu-system-xen).", host))
             }
-            FailoverObstacle::UnknownAtHome(_) => {
+            FailoverObstacle::TakenForStoppedAtHome(_) => {
                 OwnCommand::Rebalance.as_fix_if(msg!("{} should run at home", self.domu))
             }
             FailoverObstacle::Skipped(..) => OwnCommand::CheckSync.as_fix().on(&self.dying_host),

@@ -176,7 +176,7 @@ impl Fleet {
     }
 
     /// The name under which a host that has answered was reached. The table may have its address.
-    pub(crate) fn address_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
+    pub(crate) fn contact_name_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
         let is_that_host = |other: &&HostAnswer| {
             other
                 .answer
@@ -221,7 +221,9 @@ impl Fleet {
     pub fn witnesses(&self) -> Vec<&HostName> {
         // The first inventory is that of this host.
         let others = self.inventories().into_iter().skip(1);
-        others.map(|other| self.address_of(&other.host)).collect()
+        others
+            .map(|other| self.contact_name_of(&other.host))
+            .collect()
     }
 
     pub(crate) fn probe_results_for(
@@ -281,7 +283,7 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
     }
     // The peers that drbd.conf names and whose role is unknown, as when the resource is down.
     // One without a host name cannot be asked.
-    for (_resource, host) in &inventory.peers_with_unknown_role {
+    for (_resource, host) in &inventory.peers_not_shown_by_kernel {
         if let Some(Ok(host)) = host.as_deref().map(str::parse) {
             add_host(&mut hosts, &host);
         }

@@ -90,7 +90,7 @@ impl Fleet {
             // This passes over shared disks, so they have to be marked first.
             on_host.mark_read_only(&read_only);
             // A link that the domU's own migration has disconnected must not look like a fault.
-            on_host.mark_disconnected_for_move();
+            on_host.mark_disconnected_for_migration();
             for disk in &mut on_host.disks {
                 index.add_inventory_facts(disk);
             }

@@ -197,7 +197,7 @@ impl<'a> Domu<'a> {
 impl Domu<'_> {
     /// Whether DRBD shows that the domU runs: its host is unseen, but is Primary, and DRBD is
     /// connected to it right now.
-    pub(crate) fn is_shown_by_drbd(&self) -> bool {
+    pub(crate) fn is_shown_running_by_drbd(&self) -> bool {
         matches!(self.location, Location::PrimaryOn(_))
             && self
                 .links_to_possible_hosts()
@@ -235,7 +235,7 @@ impl Domu<'_> {
     ///
     /// That can be known while a third host with its disks is absent, and may be running it. So
     /// this does not permit a start.
-    pub(crate) fn has_ended_on_last_host(&self) -> bool {
+    pub(crate) fn has_ended_on_visited_host(&self) -> bool {
         let here = self.here();
         // With these locations, no host that has answered has a domain of the domU.
         if !matches!(self.location, Location::Stopped | Location::Unknown(_)) {

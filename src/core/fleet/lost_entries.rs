@@ -19,7 +19,7 @@ use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
 use crate::core::names::{DomuName, HostName, join};
-use crate::core::standby::delivery::lost_starts_at_boot;
+use crate::core::standby::delivery::problem_of_lost_starts_at_boot;
 use crate::core::standby::list::DomuList;
 use crate::core::status_file::MigrationState;
 use crate::msg;
@@ -40,7 +40,9 @@ impl Fleet {
         if lost.is_empty() {
             // Lost boot configs can be recognised only with the own list.
             let own_list = own_list?;
-            return lost_starts_at_boot(&self.domus_with_lost_boot_config(home, own_list));
+            return problem_of_lost_starts_at_boot(
+                &self.domus_with_lost_boot_config(home, own_list),
+            );
         }
         let what = msg!(
             "no longer has the entries of its domUs: {}",
@@ -98,7 +100,7 @@ impl Fleet {
         // What the hosts that have answered know of `home`.
         for other in self.inventories() {
             domus.extend(other.last_known_table_of(&home.host));
-            domus.extend(other.domus_hosted_for(&home.host));
+            domus.extend(other.domus_kept_for(&home.host));
         }
         // What other hosts have told `home` in their lists, whether they have answered now or not.
         domus.extend(home.domus_that_others_keep_for_it());
@@ -112,7 +114,7 @@ impl Fleet {
     fn candidates_without_own_list(&self, home: &HostName) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
-            let kept = other.domus_hosted_for(home);
+            let kept = other.domus_kept_for(home);
             for domu in other.last_known_table_of(home) {
                 // The record of a takeover may lack the home, so any takeover of the domU counts.
                 if kept.contains(&domu) || other.taken_over.contains_key(domu) {
@@ -165,7 +167,7 @@ impl Inventory {
     }
 
     /// The domUs that this host keeps for `home`: its visitors from there, and its takeovers.
-    pub(crate) fn domus_hosted_for(&self, home: &HostName) -> Vec<&DomuName> {
+    pub(crate) fn domus_kept_for(&self, home: &HostName) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for entry in &self.state_entries {
             if entry.state == MigrationState::Visiting && entry.home_for(&self.host).same_host(home)

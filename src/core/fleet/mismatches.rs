@@ -31,7 +31,7 @@ impl<'a> Domu<'a> {
                     replicas.push(HostReplica {
                         host: on_host.host,
                         replica: disk.replica,
-                        file: configured,
+                        configured,
                     });
                 }
             }

@@ -27,7 +27,7 @@ use crate::core::contact::Release;
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSnapshot, DomainNameKind, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, DomainNameKind, DomuSnapshot, own_resources_of};
 use crate::core::status_file::StateEntry;
 use crate::core::xen::{Domain, Toolstack};
 
@@ -97,7 +97,7 @@ pub enum Activity {
 
 impl Activity {
     fn of(snapshot: &DomuSnapshot) -> Activity {
-        if snapshot.locked_by.is_some() {
+        if snapshot.domu_lock_holder.is_some() {
             Activity::Working
         } else if snapshot.active_lock_holder().is_some() {
             // The domU's lock is free, so this holder is a receiver.
@@ -139,11 +139,11 @@ impl<'a> DomuOnHost<'a> {
             takeover: snapshot.takeover(),
             snapshot: Some(snapshot),
         };
-        let written = resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
-        let mut read_only = resources_of(snapshot.disks.iter());
+        let written = own_resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
+        let mut read_only = own_resources_of(snapshot.disks.iter());
         read_only.retain(|name| !written.contains(name));
         on_host.mark_read_only(&read_only);
-        on_host.mark_disconnected_for_move();
+        on_host.mark_disconnected_for_migration();
         on_host
     }
 

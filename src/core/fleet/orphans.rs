@@ -114,7 +114,7 @@ impl Orphans {
     }
 
     /// The names of all these domUs, except those that are kept off.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &DomuName> {
+    pub(crate) fn names_except_off(&self) -> impl Iterator<Item = &DomuName> {
         let startable = self.to_start.iter().chain(&self.stopped_at_home);
         startable
             .chain(self.maybe_kept_off.iter().map(|(orphan, _)| orphan))
@@ -135,7 +135,7 @@ impl Orphans {
 
     /// Whether no orphan may be wanted. There may still be some that are off, or that are skipped
     /// because the lists show that they were not running.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(crate) fn has_no_wanted_domu(&self) -> bool {
         self.down_domu_count() == 0
             && self.stopped_at_home.is_empty()
             && self.maybe_running_elsewhere.is_empty()
@@ -147,7 +147,7 @@ impl Domu<'_> {
     /// Whether the domU would be an orphan if the lost peer of a `floating` resource were a dead
     /// host. drbd.conf does not name such a peer, so it may also be a host that still runs the
     /// domU. `failover ALL` therefore only reports the domU, and does not start it.
-    pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
+    pub(crate) fn may_be_orphan_of_floating_peer(&self, dead: &[HostName]) -> bool {
         // Something else ties it to a dead host, so `Orphans::of` judges it.
         if self.depends_on_any(dead) {
             return false;

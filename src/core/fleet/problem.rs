@@ -92,7 +92,7 @@ pub enum Problem {
     },
     /// The stop mark on this host cannot be read. The string says why. A `stop` or `start` on the
     /// given host would write it anew.
-    DamagedMark(String, HostName),
+    DamagedStopMark(String, HostName),
 
     // The state file.
     /// A migration to or from the given host was interrupted.
@@ -454,7 +454,7 @@ impl DomuProblem {
                 "{} was not told of its start, and would keep it off in a failover",
                 self.host
             ),
-            Problem::DamagedMark(why, _) => {
+            Problem::DamagedStopMark(why, _) => {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
 

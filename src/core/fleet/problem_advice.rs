@@ -116,7 +116,7 @@ impl DomuProblem {
                     vec![start.as_fix_if(msg!("it should run")).on(repeat_on)]
                 }
             }
-            Problem::DamagedMark(_why, repeat_on) => start_or_stop(domu, repeat_on),
+            Problem::DamagedStopMark(_why, repeat_on) => start_or_stop(domu, repeat_on),
 
             // The state file.
             Problem::CleanupPending {
@@ -387,7 +387,7 @@ fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
 /// disconnects first, because DRBD compares the data of two disks only when they connect.
 pub(super) fn attach_and_compare(on_host: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
     let disk = on_host.disk(name).filter(|disk| disk.has_failed())?;
-    let connect_all = connect::commands(name, disk.configured, &disk.links);
+    let connect_all = connect::commands_for_links(name, disk.configured, &disk.links);
     let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {connect_all}");
     let attach = Advice::If(msg!("the disk is in order"), command);
     // The command connects to all peers, and nothing is known of the data on that disk. The same is

@@ -84,7 +84,7 @@ impl Domu<'_> {
         let domain_count: usize = self.hosts.iter().map(|on_host| on_host.domains.len()).sum();
         match self.location {
             Location::On(_, domain) => domain.state.is_executing() && domain_count == 1,
-            _ => self.is_shown_by_drbd(),
+            _ => self.is_shown_running_by_drbd(),
         }
     }
 }

@@ -44,7 +44,7 @@ type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Rehearsal {
     /// The domUs that were rehearsed, each with its host.
-    pub guests: Vec<(DomuName, HostName)>,
+    pub domus_with_host: Vec<(DomuName, HostName)>,
     pub risks: Vec<FailoverRisk>,
     pub shortages: Vec<MemoryShortage>,
     /// One of the hosts has the setting `ACCEPT_LOW_MEMORY`, by which the operator accepts the
@@ -127,7 +127,7 @@ impl Rehearsal {
         });
         let mut starts = Vec::new();
         for (position, domu) in guests.iter().enumerate() {
-            self.guests.push((domu.name.clone(), dead.clone()));
+            self.domus_with_host.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
             let orphan = orphans.as_ref().map(|orphans| &orphans[position]);
             match guest.fate(orphan) {

@@ -108,7 +108,7 @@ impl Domu<'_> {
         if was_asked {
             // The host has not answered. Its role shows that it runs the domU only as long as DRBD
             // is connected to it.
-            if self.is_shown_by_drbd() {
+            if self.is_shown_running_by_drbd() {
                 DomuState::Running
             } else {
                 DomuState::Unreachable
@@ -231,7 +231,7 @@ impl DomuState {
     pub fn label(&self) -> &'static str {
         match self {
             DomuState::Running | DomuState::RunningAfterInterruption => "running",
-            DomuState::Halted(state) => state.describe(),
+            DomuState::Halted(state) => state.in_english(),
             DomuState::Rebooting => "rebooting",
             DomuState::Away => "away",
             DomuState::Migrating => "migrating",

@@ -391,7 +391,7 @@ fn a_domu_of_a_dead_host_starts_where_its_data_is_up_to_date() {
     let mut with_disk = |name, disk| {
         hosts.replica(name).volumes[0].disk = disk;
         let orphan = orphans(&hosts, "alpha", &["gamma"]).to_start.remove(0);
-        (orphan.start_on, orphan.stale_disk_state)
+        (orphan.start_on, orphan.maybe_old_disk_state)
     };
     let on = |name, disk| (Some(host(name)), disk);
     assert_eq!(with_disk("alpha", Disk::UpToDate), on("alpha", None));
@@ -427,7 +427,7 @@ fn a_domu_is_not_called_stopped_while_another_silent_host_may_run_it() {
         1
     );
     let seen_by_drbd = stopped.runs("beta");
-    assert!(orphans(&seen_by_drbd, "alpha", &["gamma", "beta"]).is_empty());
+    assert!(orphans(&seen_by_drbd, "alpha", &["gamma", "beta"]).has_no_wanted_domu());
 }
 
 #[test]

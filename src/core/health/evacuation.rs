@@ -63,7 +63,7 @@ impl HostFacts<'_> {
             for host in &domu.route {
                 if let Some(there) = self.snapshot_on(host, domu) {
                     let migration = Migration {
-                        empties_source: refuses_emptied_target,
+                        is_typed_migrate_all: refuses_emptied_target,
                         has_custom_transport: domu.has_custom_transport,
                         ..Migration::planned(here, host, is_reverse, Transfer::Live, self.here.now)
                     };

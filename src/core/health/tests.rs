@@ -42,7 +42,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         waits_at_boot: false,
         xendomains: None,
         bridges_without_uplink: vec![],
-        other_hosts_in_drbd_conf: vec![],
+        hosts_named_instead: vec![],
         snapshots: vec![end],
     }
 }
@@ -74,7 +74,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         state_entries: vec![],
         table_entries: vec![],
         read_errors: vec![],
-        peers_with_unknown_role: vec![],
+        peers_not_shown_by_kernel: vec![],
         busy_domus: vec![],
         receiving: vec![],
         awaiting_autostart: vec![],
@@ -206,7 +206,7 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_there().drbd_disabled = true
         }),
         ("does not have this host, only xen1", Level::Fault, |f| {
-            f.health_here().other_hosts_in_drbd_conf = vec!["xen1".into()]
+            f.health_here().hosts_named_instead = vec!["xen1".into()]
         }),
         ("is down or has no network card", Level::Warning, |f| {
             let used = f.health_here().snapshots[0].bridges_used.clone();

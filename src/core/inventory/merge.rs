@@ -14,7 +14,7 @@ impl Inventory {
             state_entries,
             table_entries,
             read_errors,
-            peers_with_unknown_role,
+            peers_not_shown_by_kernel: peers_with_unknown_role,
             busy_domus,
             receiving,
             awaiting_autostart,
@@ -69,7 +69,7 @@ impl Inventory {
         self.guests_while_disconnected
             .extend(guests_while_disconnected);
         add_missing(&mut self.read_errors, read_errors);
-        add_missing(&mut self.peers_with_unknown_role, peers_with_unknown_role);
+        add_missing(&mut self.peers_not_shown_by_kernel, peers_with_unknown_role);
         add_missing(&mut self.busy_domus, busy_domus);
         add_missing(&mut self.receiving, receiving);
         add_missing(&mut self.problems, problems);

@@ -42,7 +42,7 @@ pub struct InventoryScope {
     /// Only these domUs, each with the resources that the asking host knows. Empty: all domUs.
     pub domus: Vec<(DomuName, Vec<ResourceName>)>,
     /// Whether to include everything that could prevent a migration ([`Health`]).
-    pub health: bool,
+    pub includes_health: bool,
 }
 
 impl InventoryScope {
@@ -82,7 +82,7 @@ pub struct Inventory {
     /// role is unknown; `None`: a host without a name (`floating`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "unshown")]
-    pub peers_with_unknown_role: Vec<(ResourceName, Option<String>)>,
+    pub peers_not_shown_by_kernel: Vec<(ResourceName, Option<String>)>,
     /// The domUs that a process is migrating, recovering or starting right now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "working")]
@@ -331,7 +331,7 @@ pub struct Health {
     /// names instead. Otherwise empty.
     #[serde(default)]
     #[serde(rename = "other_names")]
-    pub other_hosts_in_drbd_conf: Vec<String>,
+    pub hosts_named_instead: Vec<String>,
     /// The snapshots of the domUs in question.
     #[serde(rename = "ends")]
     pub snapshots: Vec<DomuSnapshot>,

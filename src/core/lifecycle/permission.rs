@@ -55,7 +55,7 @@ pub(crate) fn permit(
         // The peer says that the domU was started on another host, and asks this one to drop a
         // record: that of its takeover, or that of the old data on which the domU was started. So
         // the domU must have no domain here, and the peer must be a host on which it can run.
-        LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
+        LifecycleRequest::EndTakeover | LifecycleRequest::AcceptOldData => {
             here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
         LifecycleRequest::TakeOver(_) => may_ask_to_take_over(here, peer),

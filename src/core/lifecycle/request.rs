@@ -37,7 +37,7 @@ pub enum LifecycleRequest {
     /// The domU runs here, and is to be kept in place of its home.
     TakeOver(Takeover),
     /// The domU that was kept here runs on another host.
-    EndTakeOver,
+    EndTakeover,
     /// An operator has started the domU on data that a failover had left behind.
     AcceptOldData,
 }
@@ -72,7 +72,7 @@ impl LifecycleRequest {
                 format!("take-over {home}")
             }
             LifecycleRequest::TakeOver(Takeover { home: None }) => "take-over".to_string(),
-            LifecycleRequest::EndTakeOver => "end-take-over".to_string(),
+            LifecycleRequest::EndTakeover => "end-take-over".to_string(),
             LifecycleRequest::AcceptOldData => "accept-old-data".to_string(),
         }
     }
@@ -102,7 +102,7 @@ impl LifecycleRequest {
             ["boot"] => LifecycleRequest::BootForColdMove(Vec::new()),
             ["boot-with", used @ ..] => LifecycleRequest::BootForColdMove(parse_resources(used)?),
             ["left"] => LifecycleRequest::ConfirmColdMove,
-            ["end-take-over"] => LifecycleRequest::EndTakeOver,
+            ["end-take-over"] => LifecycleRequest::EndTakeover,
             ["accept-old-data"] => LifecycleRequest::AcceptOldData,
             ["take-over"] => LifecycleRequest::TakeOver(Takeover { home: None }),
             ["take-over", home] => LifecycleRequest::TakeOver(Takeover {
@@ -158,7 +158,7 @@ mod tests {
             LifecycleRequest::BootForColdMove(vec![]),
             LifecycleRequest::BootForColdMove(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
             LifecycleRequest::ConfirmColdMove,
-            LifecycleRequest::EndTakeOver,
+            LifecycleRequest::EndTakeover,
             LifecycleRequest::AcceptOldData,
             LifecycleRequest::TakeOver(Takeover { home: None }),
             LifecycleRequest::TakeOver(Takeover {

@@ -11,7 +11,7 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::migration::cleanup;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, own_resources_of};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
@@ -105,7 +105,7 @@ pub(crate) fn disk_problems(target: &DomuSnapshot) -> Vec<Message> {
         }
     }
     for replica in target.replicas.iter().map(|resource| &resource.replica) {
-        if replica.role != Role::Primary && may_use_resource(target, &replica.resource) {
+        if replica.role != Role::Primary && may_have_disk_on(target, &replica.resource) {
             problems.push(msg!("{} is {} on {}", replica.resource, replica.role, host));
         }
     }
@@ -114,10 +114,10 @@ pub(crate) fn disk_problems(target: &DomuSnapshot) -> Vec<Message> {
 
 /// Whether the domU that has arrived on `target` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
-pub(super) fn may_use_resource(target: &DomuSnapshot, resource: &ResourceName) -> bool {
+pub(super) fn may_have_disk_on(target: &DomuSnapshot, resource: &ResourceName) -> bool {
     // An empty list rules out no resource either.
     let are_disks_unknown = target.disks.known().is_none_or(Vec::is_empty);
-    are_disks_unknown || resources_of(&target.disks).contains(&resource)
+    are_disks_unknown || own_resources_of(&target.disks).contains(&resource)
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         Action::Promote(name) => match here.replica(name) {
             // `may_promote` gives its own reason for a refusal.
             Some(resource) if is_incoming && is_in_migration_with(here, name, peer) => {
-                return may_promote(resource, here.major_version);
+                return may_promote(resource, here.drbd_version);
             }
             _ => false,
         },
@@ -91,7 +91,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             has_entry && is_paused_after_receive(here, DomainNameKind::Plain, *id)
         }
         Action::RecordArrival => has_entry && here.domain_named(DomainNameKind::Plain).is_some(),
-        Action::CancelIncoming => may_end_entry(here, peer),
+        Action::EndArrivalOrVisit => may_end_entry(here, peer),
         // A host does these only for itself.
         Action::WriteStateEntry(_)
         | Action::RemoveStateEntry
@@ -158,7 +158,10 @@ fn describe_situation(here: &DomuSnapshot) -> Message {
     let mut facts = vec![here.describe_domains()];
     let entry = here.state_entry.as_ref();
     facts.extend(entry.map(|entry| msg!("state file: {} {}", entry.state, entry.host)));
-    let holders = here.locked_by.iter().chain(&here.receive_lock_holder);
+    let holders = here
+        .domu_lock_holder
+        .iter()
+        .chain(&here.receive_lock_holder);
     facts.extend(holders.map(|holder| msg!("locked by {}", holder)));
     facts.extend(here.replicas.iter().map(|r| Message::plain(r.describe())));
     Message::join(facts, "; ")
@@ -233,7 +236,7 @@ fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
         // on this host holds it while it waits for the peer.
         Some(entry) if entry.state == MigrationState::Returning => false,
         // Nobody here has asked for the domU, so any holder of its lock is in the way.
-        _ => here.locked_by.is_some(),
+        _ => here.domu_lock_holder.is_some(),
     }
 }
 
@@ -264,7 +267,7 @@ fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// steps that they have asked a peer to do, so they do not count.
 pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
     match here
-        .locked_by
+        .domu_lock_holder
         .as_ref()
         .filter(|holder| !holder.waits_for_peer())
     {
@@ -317,10 +320,10 @@ mod tests {
                 ..state_entry(state)
             });
             there.domains.clear();
-            assert_eq!(may(Action::CancelIncoming, &there), ok, "{state} {host}");
+            assert_eq!(may(Action::EndArrivalOrVisit, &there), ok, "{state} {host}");
             there.domains.push(copy(DomainNameKind::Plain, "-b----"));
             assert!(
-                !may(Action::CancelIncoming, &there) || state == MigrationState::Away,
+                !may(Action::EndArrivalOrVisit, &there) || state == MigrationState::Away,
                 "{state} {host}"
             );
         }
@@ -385,7 +388,7 @@ mod tests {
                 Action::AdoptIncoming { id: 7 },
                 Action::Unpause { id: 7 },
                 Action::RecordArrival,
-                Action::CancelIncoming,
+                Action::EndArrivalOrVisit,
             ] {
                 assert!(!may(action.clone(), &end), "{action}");
             }
@@ -449,7 +452,7 @@ mod tests {
             "gone already"
         );
         assert!(!may(Action::Demote(r0()), &end), "it is in use");
-        assert!(!may(Action::CancelIncoming, &end));
+        assert!(!may(Action::EndArrivalOrVisit, &end));
         end.receive_lock_holder = Some(LockHolder::running("pid 1"));
         assert!(!may(Action::AdoptIncoming { id: 7 }, &end));
         end.receive_lock_holder = None;
@@ -482,7 +485,7 @@ mod tests {
                 Action::RestoreOptions(r0()),
                 Action::Connect(r0()),
                 Action::StopReceiver,
-                Action::CancelIncoming,
+                Action::EndArrivalOrVisit,
             ]
         };
         let mut end = arriving();
@@ -497,7 +500,7 @@ mod tests {
             ("xen-migrate reverse web (pid 1, since x)", true),
             ("xen-migrate recover web", true),
         ] {
-            end.locked_by = Some(LockHolder::running(holder));
+            end.domu_lock_holder = Some(LockHolder::running(holder));
             for action in actions() {
                 assert_eq!(may(action.clone(), &end), ok, "{action}, {holder}");
             }
@@ -514,11 +517,11 @@ mod tests {
         assert!(may(expect(), &end), "again, after a lost answer");
         end.state_entry = None;
         assert!(may(expect(), &end));
-        end.locked_by = Some(LockHolder::running("pid 1"));
+        end.domu_lock_holder = Some(LockHolder::running("pid 1"));
         assert!(!may(expect(), &end));
         end.state_entry = Some(state_entry(MigrationState::Returning));
         assert!(may(expect(), &end), "a reverse waits for it");
-        end.locked_by = None;
+        end.domu_lock_holder = None;
         end.state_entry = Some(StateEntry {
             host: "dom0-x".parse().unwrap(),
             ..state_entry(MigrationState::Arriving)

@@ -163,7 +163,7 @@ impl<'a> SuspectDisks<'a> {
     fn discard_commands(&self, end: &'a DomuSnapshot, keeper: &DomuSnapshot) -> String {
         let replicas = self.replicas_on(end).into_iter();
         let commands = replicas.flat_map(|resource| {
-            split_brain::discard_commands(end.major_version, resource, keeper.host.as_str())
+            split_brain::discard_commands(end.drbd_version, resource, keeper.host.as_str())
         });
         join(commands, "; ")
     }

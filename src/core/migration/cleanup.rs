@@ -194,7 +194,7 @@ impl Cleanup<'_> {
     /// Whether only a person may connect this resource if it is StandAlone.
     fn needs_person_to_connect(&self, name: &ResourceName) -> bool {
         // The cleanup connects it only once. If it is StandAlone again, that is a split brain.
-        let was_tried = self.migration.reconnected_resources.contains(name);
+        let was_tried = self.migration.resources_tried_to_connect.contains(name);
         // If the peer's state file does not have the migration any more, the domU may have been
         // started there since.
         let has_peer_forgotten = self.there.is_some_and(|there| there.state_entry.is_none());

@@ -61,7 +61,7 @@ pub struct Migration {
     /// The migration is part of a `migrate ALL` that a person has typed. The checks then refuse a
     /// target that has just been emptied itself, and may reboot. This is not set for an evacuation
     /// at shutdown, which cannot afford that refusal.
-    pub empties_source: bool,
+    pub is_typed_migrate_all: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,
     /// Option `-s` of the domU's entry replaces ssh and migrate2.
@@ -83,7 +83,7 @@ pub struct Migration {
     // `migration/session/settle.rs` keeps these up to date for the next decision.
     /// The resources that the cleanup has tried to connect again. If one is StandAlone afterwards,
     /// it has a split brain.
-    pub reconnected_resources: Vec<ResourceName>,
+    pub resources_tried_to_connect: Vec<ResourceName>,
     /// The third hosts were reconnected while the peer could not be inspected, which is tried only
     /// once.
     pub has_reconnected_thirds: bool,
@@ -103,14 +103,14 @@ impl Migration {
             to: host.clone(),
             transfer: Transfer::Live,
             is_reverse: false,
-            empties_source: false,
+            is_typed_migrate_all: false,
             leave_paused: false,
             has_custom_transport: false,
             home: None,
             came_from: None,
             now,
             affected_resources: vec![],
-            reconnected_resources: vec![],
+            resources_tried_to_connect: vec![],
             has_reconnected_thirds: false,
             has_tried_resume: false,
             was_suspended: false,
@@ -169,7 +169,7 @@ impl Migration {
 
     /// The entry on the source before a cold move. `resources` are those that `recover` has to look
     /// at if the move is interrupted.
-    pub(crate) fn entry_when_leaving(
+    pub(crate) fn entry_before_cold_move(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],

@@ -368,7 +368,7 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
         2
     );
     let again = Migration {
-        reconnected_resources: vec!["r0".parse().unwrap()],
+        resources_tried_to_connect: vec!["r0".parse().unwrap()],
         ..migration()
     };
     let s = settle(&here, PeerView::Inspected(&there), &again, false);
@@ -670,7 +670,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     let (mut here, b) = (
         DomuSnapshot {
             replicas: a.replicas,
-            major_version: a.major_version,
+            drbd_version: a.drbd_version,
             ..here
         },
         b.replicas,

@@ -18,7 +18,9 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, resources_of};
+use crate::core::snapshot::{
+    DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, own_resources_of,
+};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 
@@ -86,13 +88,13 @@ fn steps_to_prepare_target(
         let name = &resource.replica.resource;
         let is_used_by_domu = here.replica(name).is_some();
         dual_primary_here.contains(name)
-            || (is_used_by_domu && needs_migration_options(resource, there.major_version))
+            || (is_used_by_domu && needs_migration_options(resource, there.drbd_version))
     };
     let dual_primary_there = there.resources_where(needs_dual_primary);
     // The target's state entry lists those resources, so that their options are restored later. The
     // list has a second use: the target promotes only a resource that its config or this list
     // names. So a resource that is to be promoted, and is not in that config, is listed too.
-    let configured = resources_of(&there.disks);
+    let configured = own_resources_of(&there.disks);
     let resources_to_restore = there.resources_where(|resource| {
         let name = &resource.replica.resource;
         let is_promoted_without_config = promoted_now.contains(name) && !configured.contains(&name);
@@ -133,13 +135,13 @@ fn receive_checks(here: &DomuSnapshot, there: &DomuSnapshot) -> ReceiveChecks {
 
 /// The resources of the disks that have a property.
 fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> Vec<ResourceName> {
-    let resources = resources_of(here.disks.iter().filter(|disk| has(disk)));
+    let resources = own_resources_of(here.disks.iter().filter(|disk| has(disk)));
     resources.into_iter().cloned().collect()
 }
 
 /// The resources for which the plan sets the migration options on this host.
 pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<ResourceName> {
-    here.resources_where(|r| needs_migration_options(r, here.major_version))
+    here.resources_where(|r| needs_migration_options(r, here.drbd_version))
 }
 
 /// Whether a resource needs [`Action::AllowTwoPrimaries`]. That action sets the migration options,
@@ -303,8 +305,8 @@ mod tests {
     #[test]
     fn the_options_of_drbd_8_3_are_not_changed() {
         let (mut here, mut there) = pair();
-        here.major_version = Some(DrbdVersion::V83);
-        there.major_version = Some(DrbdVersion::V83);
+        here.drbd_version = Some(DrbdVersion::V83);
+        there.drbd_version = Some(DrbdVersion::V83);
         assert!(
             !plan(&here, Some(&there), &migration())
                 .iter()

@@ -9,7 +9,7 @@ use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{HostName, add_host};
-use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::snapshot::{DomuSnapshot, own_resources_of};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::Toolstack;
 
@@ -145,7 +145,10 @@ impl Migration {
             // allows two Primaries, or all that a cold move hands over.
             affected_resources: match transfer {
                 Transfer::Live => plan::resources_needing_dual_primary(source),
-                Transfer::Cold => resources_of(&source.disks).into_iter().cloned().collect(),
+                Transfer::Cold => own_resources_of(&source.disks)
+                    .into_iter()
+                    .cloned()
+                    .collect(),
             },
             ..Migration::to(to, now)
         }

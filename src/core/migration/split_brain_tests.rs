@@ -123,7 +123,7 @@ fn what_was_suspended_all_the_time_has_no_changes() {
     let (mut here, mut there) = two();
     std::mem::swap(&mut here.domains, &mut there.domains);
     let recovered = Migration {
-        reconnected_resources: vec!["r0".parse().unwrap()],
+        resources_tried_to_connect: vec!["r0".parse().unwrap()],
         was_suspended: true,
         ..migration()
     };

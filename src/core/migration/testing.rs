@@ -107,7 +107,7 @@ pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
         });
         replica.peers[0].name = other.into();
         replica.peers[1].name = "dom0-c".into();
-        end.major_version = Some(DrbdVersion::V9);
+        end.drbd_version = Some(DrbdVersion::V9);
     }
     (here, there)
 }
@@ -132,7 +132,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         disk_users: Vec::new(),
         has_unread_disks: false,
         differing_replicas: Vec::new(),
-        major_version: Some(DrbdVersion::V84),
+        drbd_version: Some(DrbdVersion::V84),
         config: IfRequested::Known(Some(ConfigSnapshot {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
@@ -149,7 +149,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         was_just_emptied: false,
         state_entry: None,
         table_hosts: None,
-        locked_by: None,
+        domu_lock_holder: None,
         receive_lock_holder: None,
         read_errors: vec![],
         maintenance: None,

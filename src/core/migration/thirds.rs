@@ -19,7 +19,7 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
 use crate::core::fleet::DrbdLink;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, own_resources_of};
 
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads
@@ -57,7 +57,7 @@ impl ResourceSnapshot {
 
     /// Marks the lost third hosts as StandAlone in this snapshot, to foresee the state after they
     /// were disconnected.
-    pub(crate) fn disconnect_lost_thirds(&mut self, partner: &HostName) {
+    pub(crate) fn assume_lost_thirds_disconnected(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
         let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
         for peer in &mut self.replica.peers {
@@ -97,7 +97,7 @@ impl ResourceSnapshot {
 /// broken.
 ///
 /// `None` if the target lacks the resource, or its version cannot migrate without third hosts.
-pub(crate) fn replicas_without_absent(
+pub(crate) fn replicas_without_lost(
     on_source: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
@@ -137,7 +137,7 @@ pub(crate) fn resources_to_disconnect(
     {
         return Vec::new();
     }
-    let in_use = resources_of(&source.disks);
+    let in_use = own_resources_of(&source.disks);
     source.resources_where(|resource| {
         in_use.contains(&&resource.replica.resource)
             && has_lost_all_thirds_with_disks(resource, &source.host, target)
@@ -156,7 +156,7 @@ fn has_lost_all_thirds_with_disks(
     if on_source.thirds_with_disks(&target.host).is_empty() {
         return false;
     }
-    let Some((without_lost, _)) = replicas_without_absent(on_source, source, target) else {
+    let Some((without_lost, _)) = replicas_without_lost(on_source, source, target) else {
         return false;
     };
     without_lost.thirds_with_disks(&target.host).is_empty()

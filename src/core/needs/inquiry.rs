@@ -27,7 +27,7 @@ pub struct Inquiry {
     /// migration key, `xl migrate` depends on that.
     pub root_ssh: bool,
     /// The domUs whose CPUID is wanted.
-    pub domus: BTreeSet<DomuName>,
+    pub guest_cpuids: BTreeSet<DomuName>,
     /// Ask whether these files exist.
     pub files: BTreeSet<String>,
     /// Ask which block devices lie below the disks with these paths.
@@ -44,7 +44,7 @@ pub struct Details {
     pub root_ssh: Option<bool>,
     /// The CPUID that each of these running domUs has.
     #[serde(rename = "domus")]
-    pub domus: BTreeMap<DomuName, Cpuid>,
+    pub guest_cpuids: BTreeMap<DomuName, Cpuid>,
     /// Whether each path exists.
     pub files: BTreeMap<String, bool>,
     /// What the host has under the path of each disk.
@@ -69,7 +69,7 @@ impl Inquiry {
         }
         // The guest's CPUID is compared with what the target can give, if the hosts differ.
         if known_to_differ_in_cpu(source, target) {
-            self.domus.insert(source.domu.clone());
+            self.guest_cpuids.insert(source.domu.clone());
         }
         // A disk that no other host can use prevents a migration. But a cold move allows one that
         // is only swap space, and the answer tells whether it is.
@@ -114,7 +114,7 @@ impl Details {
         self.cpuid.hvm = self.cpuid.hvm.take().or(other.cpuid.hvm);
         self.pools = self.pools.take().or(other.pools);
         self.root_ssh = self.root_ssh.or(other.root_ssh);
-        self.domus.extend(other.domus);
+        self.guest_cpuids.extend(other.guest_cpuids);
         self.files.extend(other.files);
         self.disks.extend(other.disks);
         self.replicas.extend(other.replicas);
@@ -137,7 +137,7 @@ impl Details {
             pools: self.pools.clone(),
             root_ssh: self.root_ssh,
             // Only the source knows the domU's CPUID, which goes into `Needs::cpuid`.
-            domus: BTreeMap::new(),
+            guest_cpuids: BTreeMap::new(),
             files: files.collect(),
             disks: self.disks_of(source),
             replicas,

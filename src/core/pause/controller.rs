@@ -294,7 +294,7 @@ impl PauseController {
     /// Whether all receipts for the stream up to its `end` have come, but for the late ones.
     fn has_last_copy_arrived(&self, end: u64) -> bool {
         self.rounds
-            .is_confirmed(end.saturating_sub(BYTES_CONFIRMED_LATE))
+            .has_all_receipts_for(end.saturating_sub(BYTES_CONFIRMED_LATE))
     }
 
     /// Whether the stream has stood still in the middle of a round for so long that the guest has
@@ -328,7 +328,7 @@ impl PauseController {
             .saturating_sub(receipt.time)
             .as_secs_f64();
         let speed = self.rounds.link_speed().unwrap_or(f64::INFINITY);
-        self.rounds.is_confirmed(sent) && since_receipt >= rest / speed
+        self.rounds.has_all_receipts_for(sent) && since_receipt >= rest / speed
     }
 
     /// Lets a round end that was held back, and chooses the cap for the next.
@@ -353,7 +353,8 @@ impl PauseController {
             return;
         };
         // The copy is cancelled only if even the most hopeful estimate misses the limit.
-        let shortest = Duration::try_from_secs_f64(forecast.least_last_copy()).unwrap_or_default();
+        let shortest =
+            Duration::try_from_secs_f64(forecast.shortest_last_copy()).unwrap_or_default();
         if self.must_cancel_after(shortest) {
             self.cancel(TransportNote::WouldTake(millis(shortest)));
         }

@@ -124,7 +124,7 @@ impl<'a> PauseForecast<'a> {
     ///
     /// The current round carries the changes of the previous one. So if the guest has worked half
     /// as much in the current round as in the previous one, the last copy has half its size.
-    pub(super) fn least_last_copy(&self) -> f64 {
+    pub(super) fn shortest_last_copy(&self) -> f64 {
         let (previous, current) = (self.rounds.previous, self.rounds.current);
         // Elsewhere, work is counted as if the guest used one processor. A cap is a share of one,
         // but without a cap the guest may keep many busy. How many is unknown, so both extremes are

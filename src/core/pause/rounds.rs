@@ -157,7 +157,7 @@ impl Rounds {
 
     /// Whether no more receipts are due for the stream up to `position`. The target sends one for
     /// every `BYTES_PER_RECEIPT` bytes, so a smaller rest gets none.
-    pub(super) fn is_confirmed(&self, position: u64) -> bool {
+    pub(super) fn has_all_receipts_for(&self, position: u64) -> bool {
         position < self.receipt.position + BYTES_PER_RECEIPT
     }
 

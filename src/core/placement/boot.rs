@@ -128,5 +128,5 @@ fn is_from_former_home(listed: &ListedDomu) -> bool {
     }
     // The sender still lists the domU, or has handed it over: the domU was running here when this
     // host learned that the sender had removed it.
-    !listed.is_removed || listed.is_handed_over
+    !listed.is_removed || listed.has_moved_to_standby
 }

@@ -46,7 +46,7 @@ pub(crate) enum PlacementEvent<'a> {
     RunsOnUnasked {
         host: &'a HostName,
         /// The list of domUs that the host has sent shows a table entry, which makes it the home.
-        has_entry: bool,
+        is_home_by_its_list: bool,
     },
     /// A failover has started the domU on the disks that this host has outside DRBD.
     RunsOnLocalDisks,
@@ -105,9 +105,10 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
         PlacementEvent::MarkReceived(mark) => writes_for_received_mark(domu, mark),
         PlacementEvent::MarksCompared => writes_for_missed_mark(domu),
         PlacementEvent::RunsOn { host, lost_hosts } => writes_for_new_host(domu, host, lost_hosts),
-        PlacementEvent::RunsOnUnasked { host, has_entry } => {
-            writes_for_unasked_host(domu, host, has_entry)
-        }
+        PlacementEvent::RunsOnUnasked {
+            host,
+            is_home_by_its_list: has_entry,
+        } => writes_for_unasked_host(domu, host, has_entry),
         PlacementEvent::RunsOnLocalDisks => {
             vec![optional_write(domu, here, PlacementWrite::AcceptLocalDisks)]
         }
@@ -218,7 +219,7 @@ fn stands_in_for_home(domu: &Domu<'_>) -> bool {
 /// still decides.
 fn is_visit_over(domu: &Domu<'_>) -> bool {
     let runs_nowhere = domu.location == Location::Stopped && domu.here().seems_stopped_everywhere();
-    runs_nowhere || domu.has_ended_on_last_host()
+    runs_nowhere || domu.has_ended_on_visited_host()
 }
 
 /// The writes after a start by name. A new mark is written unless it is certain that no host knows

@@ -157,7 +157,10 @@ fn a_takeover_ends_when_the_domu_runs_at_its_home() {
         ["beta end takeover"]
     );
     for (host, has_entry, count) in [(&alpha, false, 1), (&gamma, false, 0), (&gamma, true, 1)] {
-        let event = PlacementEvent::RunsOnUnasked { host, has_entry };
+        let event = PlacementEvent::RunsOnUnasked {
+            host,
+            is_home_by_its_list: has_entry,
+        };
         assert_eq!(writes(&hosts.local("beta"), event).len(), count);
     }
 }

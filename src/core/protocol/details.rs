@@ -15,7 +15,10 @@ pub(super) fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
         .into_iter()
         .filter(|(_, is_set)| *is_set)
         .map(|(word, _)| word.to_string());
-    let domus = inquiry.domus.iter().map(|domu| format!("domu={domu}"));
+    let domus = inquiry
+        .guest_cpuids
+        .iter()
+        .map(|domu| format!("domu={domu}"));
     let files = inquiry
         .files
         .iter()
@@ -36,7 +39,7 @@ pub(super) fn parse_inquiry(words: &[&str]) -> Option<Inquiry> {
             ("pools", "") => inquiry.pools = true,
             ("root-ssh", "") => inquiry.root_ssh = true,
             ("domu", name) => {
-                inquiry.domus.insert(name.parse().ok()?);
+                inquiry.guest_cpuids.insert(name.parse().ok()?);
             }
             ("file", digits) => {
                 let path = String::from_utf8(decode_hex(digits)?).ok()?;

@@ -32,10 +32,10 @@ pub(crate) use error_texts::{
     REFUSAL_PREFIX, STOPPED_AS_ASKED, is_not_understood, without_config, without_source_location,
 };
 pub use parsing::parse;
-pub(crate) use receive::receive_words_before_the_host;
+pub(crate) use receive::start_of_receive_request;
 pub(crate) use writing::scope_word;
 
-use crate::core::absence::PeerAbsence;
+use crate::core::absence::SurvivorView;
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -45,7 +45,7 @@ use crate::core::needs::Inquiry;
 /// The longest request without a config.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
 
-/// The longest request with a config in it ([`RequestKind::KeepConfig`]). Linux limits an argument
+/// The longest request with a config in it ([`RequestKind::TakeConfigInRequest`]). Linux limits an argument
 /// of a program to 128 KiB.
 const MAX_REQUEST_BYTES_WITH_CONFIG: usize = 100_000;
 
@@ -101,7 +101,7 @@ pub enum RequestKind {
     NotDead { host: HostName },
     /// The peer tells since which data generation some hosts have been absent from a resource. This
     /// host compares that with its own metadata, in which a resync may have overwritten it.
-    Absences(Vec<PeerAbsence>),
+    Absences(Vec<SurvivorView>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate { resource: ResourceName },
     /// Do these steps of a migration that the peer controls.
@@ -125,7 +125,7 @@ pub enum RequestKind {
     /// Recover an interrupted migration between this host and the peer, which was begun here.
     RecoverMigration { domu: DomuName },
     /// Keep a copy of the domU's config. Releases before 0.4.0 send this.
-    KeepConfig { domu: DomuName, text: Vec<u8> },
+    TakeConfigInRequest { domu: DomuName, text: Vec<u8> },
     /// Keep a copy of the config on standard input, which has `length` bytes.
     TakeConfig { domu: DomuName, length: usize },
     /// Take the peer's list of domUs from standard input.

@@ -8,7 +8,7 @@ use super::{
     MAX_ACTIONS_PER_REQUEST, MAX_PROBED_HOSTS, MAX_REQUEST_BYTES, MAX_REQUEST_BYTES_WITH_CONFIG,
     Request, RequestKind, TAGGED_LINES_OPTION,
 };
-use crate::core::absence::PeerAbsence;
+use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -86,7 +86,10 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     let scope = |words, health| {
         let domus = domus_with_resources(words)?;
-        Some(RequestKind::Inventory(InventoryScope { domus, health }))
+        Some(RequestKind::Inventory(InventoryScope {
+            domus,
+            includes_health: health,
+        }))
     };
     match (verb, words) {
         ("ping", []) => Some(RequestKind::Ping),
@@ -106,7 +109,7 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("absences", [_, ..]) => {
             let absences = words
                 .iter()
-                .map(|word| PeerAbsence::from_request_word(word));
+                .map(|word| SurvivorView::from_request_word(word));
             absences.collect::<Option<_>>().map(RequestKind::Absences)
         }
         ("outdate", [resource]) => {
@@ -147,7 +150,7 @@ fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<Requ
         ("recover", []) => RequestKind::Recover { domu },
         ("keep", [text]) => {
             let text = decode_hex(text)?;
-            RequestKind::KeepConfig { domu, text }
+            RequestKind::TakeConfigInRequest { domu, text }
         }
         ("take-config", [length]) => {
             let length = length.parse().ok()?;

@@ -18,7 +18,7 @@ const FRAMED_STREAM_OPTION: &str = "stream=frames";
 
 /// The beginning of a `receive` request. `xl migrate` appends the host and `xl migrate-receive` to
 /// its transport command (`xl_migrate.c`, `create_migration_child`), which completes it.
-pub(crate) fn receive_words_before_the_host(
+pub(crate) fn start_of_receive_request(
     from: &HostName,
     domu: &DomuName,
     has_frames: bool,

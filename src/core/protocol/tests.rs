@@ -91,7 +91,7 @@ fn what_xl_appends_to_its_transport_makes_a_request() {
         must_be_primary: vec!["r0".parse().unwrap(), "r1".parse().unwrap()],
         shared_resources: vec!["big".parse().unwrap()],
     };
-    let mut words = receive_words_before_the_host(
+    let mut words = start_of_receive_request(
         &"dom0-alpha".parse().unwrap(),
         &"web".parse().unwrap(),
         true,

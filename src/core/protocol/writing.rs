@@ -4,7 +4,7 @@ use super::details::inquiry_words;
 use super::encoding::hex;
 use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
-use crate::core::absence::PeerAbsence;
+use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, ResourceName, join};
@@ -29,7 +29,10 @@ impl fmt::Display for Request {
                 };
                 format!("looks{}", domus.iter().map(word).collect::<String>())
             }
-            RequestKind::Inventory(InventoryScope { domus, health }) => {
+            RequestKind::Inventory(InventoryScope {
+                domus,
+                includes_health: health,
+            }) => {
                 let health = if *health { " @health" } else { "" };
                 let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
                 format!("survey{health}{}", with_spaces(&words.collect::<Vec<_>>()))
@@ -41,7 +44,7 @@ impl fmt::Display for Request {
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
                 let words: Vec<String> =
-                    absences.iter().map(PeerAbsence::to_request_word).collect();
+                    absences.iter().map(SurvivorView::to_request_word).collect();
                 format!("absences{}", with_spaces(&words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
@@ -57,7 +60,7 @@ impl fmt::Display for Request {
             RequestKind::RecoverMigration { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
             RequestKind::Recover { domu } => format!("recover {domu}"),
-            RequestKind::KeepConfig { domu, text } => format!("keep {domu} {}", hex(text)),
+            RequestKind::TakeConfigInRequest { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),

@@ -54,7 +54,7 @@ impl WayThroughHome<'_> {
         match self.to {
             Some(to) if !has_host(targets, to) => self.advice_for_target_not_in_entry(home, to),
             // If the home is in maintenance, the advice adds that this has to end first.
-            _ => home.how_to_receive(self.commands()),
+            _ => home.advice_to_bring_here(self.commands()),
         }
     }
 

@@ -6,7 +6,9 @@ use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::lifecycle::configs;
 use crate::core::names::{ResourceName, join, unique};
 use crate::core::needs::Needs;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, resources_of};
+use crate::core::snapshot::{
+    DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, own_resources_of,
+};
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +68,7 @@ impl DomuSnapshot {
     pub(crate) fn resources_with_those_of_config(&self) -> Vec<ResourceName> {
         let of_config = self
             .config_requirements()
-            .map(|requirements| resources_of(&requirements.disks));
+            .map(|requirements| own_resources_of(&requirements.disks));
         let all = self.resources().chain(of_config.unwrap_or_default());
         unique(all.cloned())
     }
@@ -107,7 +109,7 @@ impl DomuSnapshot {
     /// without that, but the domU would have no disk.
     pub(crate) fn create_command(&self) -> String {
         let by_hand = self.disks.iter().filter(|d| d.promoter == Promoter::Nobody);
-        let promote = resources_of(by_hand)
+        let promote = own_resources_of(by_hand)
             .into_iter()
             .map(|name| format!("drbdadm primary {name} && "));
         let config = self.config.found();

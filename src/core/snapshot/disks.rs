@@ -48,7 +48,7 @@ pub enum Promoter {
 }
 
 /// The resources of these disks, each once, in their order.
-pub fn resources_of<'a>(
+pub fn own_resources_of<'a>(
     disks: impl IntoIterator<Item = &'a DiskSnapshot>,
 ) -> Vec<&'a ResourceName> {
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))

@@ -95,19 +95,19 @@ pub(crate) fn is_due(
 impl OwnList {
     /// A standby may know from earlier lists that a domU starts at boot, while this host has
     /// forgotten that. Returns one problem for all such domUs in the receipts, if there are any.
-    pub(crate) fn lost_starts_at_boot(&self) -> Option<HostProblem> {
+    pub(crate) fn lost_starts_problem(&self) -> Option<HostProblem> {
         let mut domus = BTreeSet::new();
         for delivery in self.deliveries.values() {
             if let DeliveryResult::Received(receipt) = &delivery.result {
                 domus.extend(&receipt.lost_starts_at_boot);
             }
         }
-        lost_starts_at_boot(&domus)
+        problem_of_lost_starts_at_boot(&domus)
     }
 
     /// The problems for `status`: the failed deliveries, and all that the receipts report.
     pub(crate) fn problems(&self) -> Vec<HostProblem> {
-        let mut problems = Vec::from_iter(self.lost_starts_at_boot());
+        let mut problems = Vec::from_iter(self.lost_starts_problem());
         for (host, delivery) in &self.deliveries {
             match &delivery.result {
                 DeliveryResult::Received(receipt) => add_problems(&mut problems, host, receipt),
@@ -135,7 +135,7 @@ impl OwnList {
 }
 
 /// The problem of a host that has forgotten that these domUs start at boot.
-pub(crate) fn lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Option<HostProblem> {
+pub(crate) fn problem_of_lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Option<HostProblem> {
     let what = msg!(
         "these domUs no longer start at boot, because their configs were lost: {}",
         join(domus, ", ")

@@ -42,7 +42,7 @@ pub(crate) struct ListFacts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InOtherLists {
     /// None of them has it, unless marked as removed.
-    Absent,
+    Unlisted,
     /// Another host keeps the domU, but has no entry for it.
     Kept,
     /// Another host has an entry for the domU, and so is its home.
@@ -59,7 +59,7 @@ impl InOtherLists {
         {
             InOtherLists::Kept
         } else {
-            InOtherLists::Absent
+            InOtherLists::Unlisted
         }
     }
 }

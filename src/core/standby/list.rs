@@ -69,7 +69,7 @@ pub struct ListedDomu {
     /// removed. Only a standby sets this, in its copy of the list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "is_handed_over")]
-    pub is_handed_over: bool,
+    pub has_moved_to_standby: bool,
 }
 
 /// An entry of the table, without the name of the domU.
@@ -174,7 +174,7 @@ impl DomuList {
 
     /// The new name of a removed domU, as after a rename: the only listed domU that has the same
     /// disks. A resource that `is_shared` has many domUs, so there the volumes must be known too.
-    pub(crate) fn successor_of(
+    pub(crate) fn new_name_of(
         &self,
         domu: &DomuName,
         is_shared: impl Fn(&ResourceName) -> bool,

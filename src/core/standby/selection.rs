@@ -48,11 +48,11 @@ pub(crate) struct SelectionFacts<'a> {
     /// All DRBD resources in its config here.
     pub resources: &'a [ResourceName],
     /// The resources that only this domU may use.
-    pub own_resources: &'a [ResourceName],
+    pub exclusive_resources: &'a [ResourceName],
     pub lists: &'a ReceivedLists,
     /// The *unseen* hosts: those with its disks from which there is no answer. Only their lists
     /// count.
-    pub absent_hosts: &'a [HostName],
+    pub unseen_hosts: &'a [HostName],
 }
 
 /// A current record of the domU, with the list that it is from.
@@ -65,7 +65,7 @@ struct RecordInList<'a> {
 /// Decides from the lists of the unseen hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut lists: Vec<(&HostName, &DomuList)> = facts.lists.iter().collect();
-    lists.retain(|(host, _)| has_host(facts.absent_hosts, host));
+    lists.retain(|(host, _)| has_host(facts.unseen_hosts, host));
     let records = ranked_records(&lists, facts.domu);
     let Some(deciding) = records.first() else {
         return select_without_record(facts, &lists);
@@ -126,13 +126,13 @@ fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuLi
     // Its disks may belong to another domU of those hosts.
     for (other, record) in lists.iter().flat_map(|(_, list)| list.current_records()) {
         let uses = |name| record.resources.contains(name) || record.resources_in_use.contains(name);
-        if record.should_run && facts.own_resources.iter().any(uses) {
+        if record.should_run && facts.exclusive_resources.iter().any(uses) {
             return Selection::Skip(SkipReason::DisksOf(other.clone()));
         }
     }
     // A host without a list may have run it.
     let has_list = |unseen: &HostName| lists.iter().any(|(host, _)| host.same_host(unseen));
-    if !facts.absent_hosts.iter().all(has_list) {
+    if !facts.unseen_hosts.iter().all(has_list) {
         return Selection::DecideByLocalConfig;
     }
     // Any record that a list still has of the domU is marked as removed.

@@ -37,7 +37,7 @@ fn running() -> ListFacts {
         config: config('1', &["r0", "r1"]),
         presence: Presence::DomainHere(Some(resources(&["r0", "r1"]))),
         volumes: None,
-        other_lists: InOtherLists::Absent,
+        other_lists: InOtherLists::Unlisted,
     }
 }
 

@@ -19,7 +19,7 @@ use crate::core::start::claim::Proof;
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or none
 /// of the three proofs of this file holds. `configured` is the resource as drbd.conf defines it.
-pub(super) fn proof(
+pub(super) fn proof_despite_absent_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
     configured: &ResourceConfig,
@@ -43,7 +43,7 @@ pub(super) fn proof(
     if !connected.iter().all(DrbdLink::is_secondary) {
         return None;
     }
-    if are_declared_dead(facts, name, &all_links) {
+    if are_absent_hosts_confirmed_dead(facts, name, &all_links) {
         return Some(Proof::DeclaredDeadEarlier);
     }
     // Without the quorum that drbd.conf asks for, the guest could not write.
@@ -81,7 +81,7 @@ fn have_no_current_data(
 /// Whether hosts with a disk are absent, and the start may go without them because they are dead.
 /// Each must be declared dead, and every survivor must confirm that it is ahead of that host.
 /// Otherwise the host may have come back, and caught up through a survivor.
-pub(super) fn are_declared_dead(
+pub(super) fn are_absent_hosts_confirmed_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     links: &[DrbdLink<'_>],

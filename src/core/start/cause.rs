@@ -20,7 +20,7 @@ pub enum StartCause {
     Failover,
     /// `failover ALL`: the operator says that the absent hosts are dead. Data that may be old is
     /// accepted only with `--accept-old-data`.
-    FailoverOfHost,
+    FailoverAll,
     /// Pacemaker has fenced the absent hosts.
     Fenced,
     /// This host is the target of a cold move.
@@ -32,7 +32,7 @@ pub enum StartCause {
 impl StartCause {
     /// Whether somebody vouches that the hosts to which DRBD is not connected are off.
     pub(crate) fn is_failover(self) -> bool {
-        matches!(self, Self::Failover | Self::FailoverOfHost | Self::Fenced)
+        matches!(self, Self::Failover | Self::FailoverAll | Self::Fenced)
     }
 
     /// Whether Pacemaker asks for the start. It has its own rules for hosts that are absent.

@@ -24,7 +24,7 @@ pub use new_domu::{NewDomuState, new_domu_state};
 pub(crate) use options::option_changes;
 pub use options::{has_runtime_options, options_during_claim};
 pub use proofs::Proof;
-pub(crate) use proofs::{proof, replica_for_start, with_data_of_peers};
+pub(crate) use proofs::{proof_from_drbd, replica_for_start, with_data_of_peers};
 
 /// One step of a claim. It is done for all resources of the domU before the next step begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -146,13 +146,16 @@ mod tests {
         };
         let file = file(&["peer"], false);
         let outdated = missing(Connection::Connecting, Disk::Outdated);
-        assert_eq!(proof(&outdated, &file), Some(Proof::OutdatedPeers));
+        assert_eq!(
+            proof_from_drbd(&outdated, &file),
+            Some(Proof::OutdatedPeers)
+        );
         assert!(check_after_promotion(&outdated, &file, Proof::OutdatedPeers).is_ok());
         assert!(check_after_promotion(&outdated, &file, Proof::AllPeersSecondary).is_err());
         let unknown = missing(Connection::Connecting, Disk::Unknown);
-        assert_eq!(proof(&unknown, &file), None);
+        assert_eq!(proof_from_drbd(&unknown, &file), None);
         let standalone = missing(Connection::StandAlone, Disk::Outdated);
-        assert_eq!(proof(&standalone, &file), None);
+        assert_eq!(proof_from_drbd(&standalone, &file), None);
     }
 
     #[test]

@@ -33,10 +33,10 @@ pub enum Decision {
     /// * It is not to be started, although it may run nowhere
     ///   ([`NoStartReason::is_stopped_on_purpose`]).
     #[serde(rename = "ignored")]
-    Ignored(NoStartReason),
+    LeftAlone(NoStartReason),
     /// DRBD proves that no other host runs the domU, so it may be started.
     #[serde(rename = "claim", deserialize_with = "from_text")]
-    Claim(Message),
+    MayStart(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
     #[serde(with = "as_lines")]
     Wait(Note),
@@ -70,11 +70,11 @@ impl Decision {
     /// somewhere.
     pub(crate) fn yields_to_stop_mark(&self) -> bool {
         match self {
-            Decision::Claim(_) | Decision::Wait(_) => true,
+            Decision::MayStart(_) | Decision::Wait(_) => true,
             // The state file says that the domU is on another host. That is a sign that it runs,
             // but only as long as DRBD does not contradict it.
             Decision::Migrated(no_start) => !no_start.is_healthy,
-            Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
+            Decision::Fault(_) | Decision::Exists(_) | Decision::LeftAlone(_) => false,
         }
     }
 
@@ -84,8 +84,8 @@ impl Decision {
             Decision::Fault(_) => "fault",
             Decision::Exists(_) => "exists",
             Decision::Migrated(_) => "migrated",
-            Decision::Ignored(_) => "ignored",
-            Decision::Claim(_) => "claim",
+            Decision::LeftAlone(_) => "ignored",
+            Decision::MayStart(_) => "claim",
             Decision::Wait(_) => "wait",
         }
     }
@@ -96,8 +96,8 @@ impl Decision {
         match self {
             Decision::Exists(no_start)
             | Decision::Migrated(no_start)
-            | Decision::Ignored(no_start) => no_start.is_healthy,
-            Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
+            | Decision::LeftAlone(no_start) => no_start.is_healthy,
+            Decision::Fault(_) | Decision::MayStart(_) | Decision::Wait(_) => false,
         }
     }
 
@@ -106,11 +106,11 @@ impl Decision {
         match self {
             Decision::Exists(no_start)
             | Decision::Migrated(no_start)
-            | Decision::Ignored(no_start) => {
+            | Decision::LeftAlone(no_start) => {
                 no_start.evidence = note;
             }
             Decision::Wait(evidence) => *evidence = note,
-            Decision::Fault(reason) | Decision::Claim(reason) => *reason = note.what,
+            Decision::Fault(reason) | Decision::MayStart(reason) => *reason = note.what,
         }
     }
 
@@ -118,9 +118,9 @@ impl Decision {
         match self {
             Decision::Exists(no_start)
             | Decision::Migrated(no_start)
-            | Decision::Ignored(no_start) => no_start.evidence.clone(),
+            | Decision::LeftAlone(no_start) => no_start.evidence.clone(),
             Decision::Wait(evidence) => evidence.clone(),
-            Decision::Fault(reason) | Decision::Claim(reason) => reason.clone().into(),
+            Decision::Fault(reason) | Decision::MayStart(reason) => reason.clone().into(),
         }
     }
 }

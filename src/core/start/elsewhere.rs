@@ -5,13 +5,13 @@
 //! * [`stopped_on_purpose`]: `xen-migrate stop` has stopped it, here or on another host.
 //!
 //! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
-//! `Wait` is checked again later, `Fault` needs the operator, and `Ignored` leaves the domU alone.
+//! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::DesiredState;
-use crate::core::snapshot::{DomuSnapshot, resources_of};
+use crate::core::snapshot::{DomuSnapshot, own_resources_of};
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
@@ -30,7 +30,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     // For a domU that is only on shared resources, the gate has checked the answers already, in
     // `shared::found_elsewhere`.
     if !facts.is_shared_only() {
-        let resources_here = resources_of(facts.disks);
+        let resources_here = own_resources_of(facts.disks);
         let decision = domain_on_other_host(&resources_here, others)
             .or_else(|| migration_on_other_host(others))
             .or_else(|| start_on_other_host(&resources_here, others));
@@ -102,7 +102,7 @@ fn start_on_other_host(
 /// may have shut it down on purpose, so the daemon must not start it here.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
-    Some(Decision::Ignored(NoStartReason {
+    Some(Decision::LeftAlone(NoStartReason {
         evidence: note_with_start_advice(msg!("shut down on {}", home.host), &home.domu),
         // Without a stop mark, nothing says that it is meant to be down.
         is_healthy: false,
@@ -119,7 +119,7 @@ fn may_run(domain: &Domain) -> bool {
 
 /// Whether the domU has disks on that host, and none of them is on one of `resources_here`.
 fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bool {
-    let resources_there = resources_of(&there.disks);
+    let resources_there = own_resources_of(&there.disks);
     there.disks.known().is_some_and(|disks| !disks.is_empty())
         && !resources_there
             .iter()
@@ -134,7 +134,7 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
         return None;
     }
     match &facts.placement.desired_state {
-        DesiredState::Off(mark) => Some(Decision::Ignored(NoStartReason {
+        DesiredState::Off(mark) => Some(Decision::LeftAlone(NoStartReason {
             evidence: note_with_start_advice(mark.describe(), facts.domu),
             // It is meant to be down, so nothing needs to be repaired.
             is_healthy: true,

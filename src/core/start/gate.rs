@@ -5,7 +5,7 @@
 //! * `Fault`: its config has to be corrected.
 //! * `Exists`: it has a domain on this host.
 //! * `Migrated`: the state file has it on another host.
-//! * `Ignored`: another host has it, or it is meant to stay down.
+//! * `LeftAlone`: another host has it, or it is meant to stay down.
 //! * `Wait`: something is not certain, or is in the way for now.
 //!
 //! The core of a permit is a [`Proof`] for each resource: the reason to be sure that no other host
@@ -26,12 +26,12 @@ mod state_file;
 pub use self::facts::{PeerAnswers, StartFacts};
 
 use crate::core::advice::Note;
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::resources_of;
+use crate::core::snapshot::own_resources_of;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, advice_to_demote};
 use crate::core::start::{
@@ -46,7 +46,7 @@ pub struct Permit {
     cause: StartCause,
     proofs: Vec<(ResourceName, Proof)>,
     shared_proofs: Vec<(ResourceName, Proof)>,
-    dead_peers: Vec<DeadPeer>,
+    dead_peers: Vec<DiskDeclaration>,
     doubts: Vec<DiskDoubt>,
     evidence: Message,
 }
@@ -68,7 +68,7 @@ impl Permit {
     }
 
     /// The declarations of dead hosts on which the proofs rest ([`Proof::DeclaredDeadEarlier`]).
-    pub(crate) fn dead_peers(&self) -> &[DeadPeer] {
+    pub(crate) fn dead_peers(&self) -> &[DiskDeclaration] {
         &self.dead_peers
     }
 
@@ -99,11 +99,11 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
 }
 
 /// A preview of [`may_start`], which permits nothing: in place of the permit it returns
-/// [`Decision::Claim`]. It leaves out the last check, of the answers about a shared resource,
+/// [`Decision::MayStart`]. It leaves out the last check, of the answers about a shared resource,
 /// because those count only under the domU's lock.
 pub fn decide(facts: &StartFacts<'_>) -> Decision {
     match check_all_but_shared_answers(facts) {
-        Ok(permit) => Decision::Claim(permit.evidence),
+        Ok(permit) => Decision::MayStart(permit.evidence),
         Err(decision) => decision,
     }
 }
@@ -144,7 +144,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
 fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     check_is_managed(facts)?;
     check_has_no_domain(facts)?;
-    let resources = resources_of(facts.disks);
+    let resources = own_resources_of(facts.disks);
     let exclusive: Vec<(&ResourceName, Option<&Replica>)> = resources
         .iter()
         .filter(|name| !read_only::is_open_to_other_guests(facts, name))
@@ -154,7 +154,7 @@ fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     // One Primary peer is enough to keep the domU off this host. So that is reported even if the
     // domU is locked, or something could not be read.
     if let Some(reason) = primary_elsewhere(facts, &exclusive) {
-        return Err(Decision::Ignored(reason));
+        return Err(Decision::LeftAlone(reason));
     }
     // If the domU writes to no resource of its own, no role tells where it is. The answers of the
     // other hosts have to.
@@ -248,7 +248,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         if read_only::needs_no_claim(facts, name) {
             continue;
         }
-        match replicas::proof(facts, name) {
+        match replicas::check_resource(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
                 if let Some(replica) = facts.replica(name) {
@@ -276,7 +276,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
     // time. The loops above pass over them, but after a split brain they may have old data here.
     // Any other obstacle is reported first.
     if obstacles.is_empty()
-        && let Err(obstacle) = shared::check_below_one_host_disks(facts)
+        && let Err(obstacle) = shared::check_one_host_disks_not_split(facts)
     {
         obstacles.push(obstacle);
     }

@@ -597,7 +597,7 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         (StartCause::Boot, Home::Unknown, &silent, "wait"),
         (StartCause::Boot, Home::Unnamed, &asked, "wait"),
         (StartCause::Operator, Home::Unnamed, &asked, "wait"),
-        (StartCause::FailoverOfHost, Home::Unknown, &asked, "wait"),
+        (StartCause::FailoverAll, Home::Unknown, &asked, "wait"),
         (StartCause::Failover, Home::Unnamed, &asked, "claim"),
         (StartCause::Cluster, Home::Unnamed, &asked, "claim"),
     ];
@@ -677,7 +677,7 @@ fn a_host_in_maintenance_starts_only_what_was_running_a_moment_ago() {
         (StartCause::Operator, "wait"),
         (StartCause::Cluster, "wait"),
         (StartCause::Failover, "claim"),
-        (StartCause::FailoverOfHost, "claim"),
+        (StartCause::FailoverAll, "claim"),
     ] {
         let situation = Situation {
             cause,

@@ -14,7 +14,7 @@ mod tests;
 
 use crate::core::advice;
 use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::drbd::{Connection, Replica, ResourceConfig, Role};
 use crate::core::lock_holder::LockHolder;
 use crate::core::message::{Message, ToMessage};
@@ -56,10 +56,10 @@ pub struct AttachFacts<'a> {
     pub state_entry: Option<&'a StateEntry>,
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
     /// This has nothing to do with a shared resource.
-    pub is_shared: bool,
+    pub is_shareable_with_other_guests: bool,
     /// DRBD's quorum is accepted as proof that no missing host runs the domU.
     pub trust_quorum: bool,
-    pub dead_peers: &'a [DeadPeer],
+    pub dead_peers: &'a [DiskDeclaration],
     pub doubts: &'a [DiskDoubt],
     /// The process that holds the domU's lock.
     pub lock_holder: Option<LockHolder>,
@@ -86,7 +86,8 @@ pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
     let replica = facts.replica;
     let is_primary = replica.role == Role::Primary;
     let is_only_primary = is_primary && !replica.peer_is_primary();
-    let may_share = facts.is_shared && facts.resource_config.options.two_primaries;
+    let may_share =
+        facts.is_shareable_with_other_guests && facts.resource_config.options.two_primaries;
     match facts.reason {
         // A reboot adds no second domain of the guest, even if a peer was left Primary.
         AttachReason::InUseBySameGuest | AttachReason::Reboot if is_primary => {
@@ -102,7 +103,9 @@ pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
         // The remaining rules hold for any reason that was not decided above. A disk that guests
         // share may be Primary for another guest, here or on a peer. That is no sign that this one
         // runs: the attach of its exclusive disk checks that.
-        _ if facts.is_shared && is_only_primary => AttachDecision::AlreadyPrimary,
+        _ if facts.is_shareable_with_other_guests && is_only_primary => {
+            AttachDecision::AlreadyPrimary
+        }
         _ if may_share && has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
         // No other host can be running the guest from this resource.
         _ if has_no_peers(facts) => AttachDecision::PromoteWithoutPeers,

@@ -13,7 +13,7 @@ fn decided(occasion: AttachReason, here: Role, there: Role) -> &'static str {
         replica: &resource.replica,
         resource_config: &resource.configured,
         state_entry: None,
-        is_shared: false,
+        is_shareable_with_other_guests: false,
         trust_quorum: false,
         dead_peers: &[],
         lock_holder: None,

@@ -114,7 +114,7 @@ impl DomuOnHost<'_> {
 
     /// Completes the advice for a command that brings the domU to this host: it is to be typed
     /// here, and after the maintenance if there is one.
-    pub(crate) fn how_to_receive(&self, command: Advice) -> Advice {
+    pub(crate) fn advice_to_bring_here(&self, command: Advice) -> Advice {
         if self.is_in_maintenance {
             command.after_maintenance().on(self.host)
         } else {

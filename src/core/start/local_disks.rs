@@ -24,16 +24,16 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         return None;
     }
     let domu = facts.domu;
-    let why_local = disk.why_local();
+    let why_local = disk.why_unusable_elsewhere();
     match facts.cause {
         // These starts are refused if the domU's home is, or may be, another host.
         StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {
             objection_away_from_home(facts, why_local)
         }
         // With `--ignore disks` in its entry, the operator has said that the hosts share the disk.
-        StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => None,
+        StartCause::FailoverAll if facts.placement.may_fail_over_onto_local_disks() => None,
         // Otherwise `failover ALL` leaves it to the operator, who can fail the domU over by name.
-        StartCause::FailoverOfHost => {
+        StartCause::FailoverAll => {
             let advice =
                 OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
             Some(Note::new(why_local, [advice]))
@@ -101,7 +101,7 @@ pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
     for disk in disks.iter().filter(|disk| disk.is_local()) {
         warnings.push(msg!(
             "WARNING: {}. Unless both hosts share it, it lacks what the guest wrote elsewhere.",
-            disk.why_local()
+            disk.why_unusable_elsewhere()
         ));
     }
     warnings

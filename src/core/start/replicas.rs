@@ -26,7 +26,7 @@ use crate::msg;
 use peers::{missing_peers, proof_by_peers};
 
 /// What proves that no other host uses this resource, or the objection to a start on it.
-pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
+pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let Some(replica) = facts.replica(name) else {
         return Err(objection_to_resource_down(facts, name));
     };
@@ -50,7 +50,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     }
     // A start may go without absent peers in a few cases, such as when they count as dead. In all
     // others, DRBD's view of the peers decides.
-    let proof = match absent::proof(facts, replica, configured) {
+    let proof = match absent::proof_despite_absent_peers(facts, replica, configured) {
         Some(proof) => proof,
         None => proof_by_peers(facts, replica, configured)?,
     };

@@ -8,7 +8,7 @@ use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
 use crate::core::names::join;
 use crate::core::placement::AtBoot;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, resources_of};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, own_resources_of};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
@@ -41,7 +41,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     };
     // The home's answer shows that the domU is not to run here. That is treated like a `stop`: the
     // daemon does not check it again, and no admin is needed.
-    Some(Decision::Ignored(NoStartReason {
+    Some(Decision::LeftAlone(NoStartReason {
         evidence: why.into(),
         is_healthy: true,
         is_stopped_on_purpose: true,
@@ -52,7 +52,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
 /// have started it on a new disk by hand, which leaves its state file as it was.
 fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
     let resources_here = all_resources_of(facts.disks);
-    let mut missing = resources_of(home.disks.iter());
+    let mut missing = own_resources_of(home.disks.iter());
     missing.retain(|name| !resources_here.contains(name));
     if missing.is_empty() {
         return None;

@@ -90,5 +90,8 @@ pub(crate) fn why_unmanaged(disks: &[DiskSnapshot]) -> Option<Message> {
         return None;
     }
     let stacked = disks.iter().find(|disk| disk.stack.is_some());
-    Some(stacked.map_or_else(|| msg!("no disk is on DRBD"), DiskSnapshot::why_local))
+    Some(stacked.map_or_else(
+        || msg!("no disk is on DRBD"),
+        DiskSnapshot::why_unusable_elsewhere,
+    ))
 }

@@ -80,7 +80,7 @@ pub enum DiskUse {
 impl DiskUser {
     /// Which of another guest's `disks` that guest must not write to while this domU uses its
     /// extent. Of several, the earliest is returned.
-    pub(crate) fn first_blocked_disk<'d>(
+    pub(crate) fn find_blocked_disk<'d>(
         &self,
         disks: &'d [DiskSnapshot],
     ) -> Option<&'d DiskSnapshot> {

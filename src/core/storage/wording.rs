@@ -9,7 +9,7 @@ use crate::msg;
 
 impl DiskSnapshot {
     /// Says why no other host can use this local disk.
-    pub(crate) fn why_local(&self) -> Message {
+    pub(crate) fn why_unusable_elsewhere(&self) -> Message {
         let (vdev, target) = (&self.vdev, &self.target);
         match self.kind() {
             DiskKind::OneHostAtATime(stack, why) => msg!(

@@ -30,7 +30,7 @@ pub(super) fn record_start(
     }
     // The stop mark comes before the takeover, which is kept in the same file. If that file is
     // damaged, only writing a mark replaces it.
-    let command = placement::stop_or_start_order(context, domu.here().host);
+    let command = placement::stop_or_start_command(context, domu.here().host);
     placement::record(context, &domu, PlacementEvent::Started(&command));
     // Pacemaker decides itself where a domU belongs, and has its own rules for absent hosts.
     if checked.plan.permit.cause().is_for_cluster() {
@@ -72,10 +72,10 @@ fn record_that_it_runs_here(context: Context<'_>, domu: &Domu<'_>, checked: &Che
 fn declaration_for(domu: &DomuName, plan: &FailoverPlan) -> Declaration {
     Declaration {
         hosts: plan.dead_hosts.clone(),
-        disks: plan.forced_resources.clone(),
+        disks: plan.dead_peer_resources.clone(),
         domus: vec![domu.clone()],
         disk_owners: plan
-            .forced_resources
+            .dead_peer_resources
             .iter()
             .map(|name| (name.clone(), domu.clone()))
             .collect(),

@@ -35,7 +35,7 @@ pub(super) fn reconnect_third_hosts(
         return;
     };
     for disk in DomuOnHost::of(before).disks {
-        if disk.is_disconnected_for_move && !unrestored.contains(disk.name()) {
+        if disk.is_disconnected_for_migration && !unrestored.contains(disk.name()) {
             // This action also reconnects.
             let restore = Step::here(Action::RestoreOptions(disk.name().clone()));
             if let Err(why) = session.execute(&entry.host, &[restore]) {
@@ -110,7 +110,7 @@ fn end_visits_on_other_hosts(
         if has_our_visitor {
             session.connect_peer(there.host);
             // This action tells a host that the domU is not there, which also ends a visit.
-            let steps = [Step::there(Action::CancelIncoming)];
+            let steps = [Step::there(Action::EndArrivalOrVisit)];
             if let Err(why) = session.execute(there.host, &steps) {
                 session.context.err(msg!("  failed: {}", why));
                 continue;

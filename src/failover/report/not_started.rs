@@ -24,10 +24,10 @@ pub(in crate::failover) fn print_pacemaker_domus(
     dead: &HostName,
     clustered: &Orphans,
 ) {
-    if clustered.is_empty() {
+    if clustered.has_no_wanted_domu() {
         return;
     }
-    let domus = join(clustered.names(), ", ");
+    let domus = join(clustered.names_except_off(), ", ");
     let text = msg!("Pacemaker starts these when {} is fenced: {}", dead, domus);
     let advice = Advice::If(
         msg!("{} is off and cannot be fenced", dead),
@@ -40,7 +40,7 @@ pub(in crate::failover) fn print_pacemaker_domus(
 
 /// Names the domUs whose data may be old, with one command that starts them all. After a power
 /// failure of all hosts that is every domU, so a command for each would be too much.
-pub(in crate::failover) fn print_possibly_stale_domus(
+pub(in crate::failover) fn print_domus_with_maybe_old_data(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -114,7 +114,7 @@ fn print_orphans_with_old_data(
     for orphan in &orphans.to_start {
         let domu = &orphan.domu;
         if let Some(host) = &orphan.start_on
-            && let Some(disk) = &orphan.stale_disk_state
+            && let Some(disk) = &orphan.maybe_old_disk_state
             && !already_warned.contains(domu)
         {
             let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));

@@ -30,7 +30,7 @@ pub(super) fn ask_fleet_with_host_state(
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
     let (all_domus, asker) = (InventoryScope::default(), None);
-    let mut here = own_inventory::of(context, host_state.clone(), &all_domus, asker)?;
+    let mut here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
     // A domU whose start the gate would refuse must not be offered as one that can start here.
     own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
     // No domU is named, so the request is about all. The hosts are contacted even without a

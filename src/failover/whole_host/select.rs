@@ -39,7 +39,7 @@ pub(super) fn select_orphans<'a>(
     fleet: &'a Fleet,
     all_dead: &'a [HostName],
 ) -> CommandResult<OrphanSelection<'a>> {
-    let managed_by_pacemaker = ExternallyManagedDomus::started_after_fencing(context.system);
+    let managed_by_pacemaker = ExternallyManagedDomus::of_running_pacemaker(context.system);
     let has_excepted_orphans = check_excepted_domus(context, &args.except, fleet, all_dead)?;
 
     let mut domus = fleet.domus();
@@ -76,12 +76,12 @@ fn check_excepted_domus(
     let orphans = Orphans::of(&fleet.domus_named(except), all_dead);
     // drbd.conf does not name the peer of a `floating` resource. If that peer is lost, it may be a
     // dead host, but the domU is not among `orphans`.
-    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(all_dead);
-    let has_orphans = !orphans.is_empty() || except.iter().any(may_be_orphan);
+    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of_floating_peer(all_dead);
+    let has_orphans = !orphans.has_no_wanted_domu() || except.iter().any(may_be_orphan);
 
     // A domU that is stopped on purpose would not be started, but the failover would report it.
     let is_affected = |domu: &DomuName| {
-        orphans.names().any(|name| name == domu)
+        orphans.names_except_off().any(|name| name == domu)
             || orphans.counts_as_stopped_on_purpose(domu)
             || may_be_orphan(domu)
     };

@@ -165,7 +165,7 @@ fn report_orphans_not_started(
     let left_out = &choice.uncertain_left_out;
     let already_warned = if left_out.len() > 1 {
         // These share one warning, with one command that starts them all.
-        report::print_possibly_stale_domus(context, args, dead, &fleet.here.host, left_out);
+        report::print_domus_with_maybe_old_data(context, args, dead, &fleet.here.host, left_out);
         left_out
     } else {
         // These were named among the risks, before the question.

@@ -38,7 +38,7 @@ impl FleetRequest {
         });
         let scope = InventoryScope {
             domus: domus.collect(),
-            health: false,
+            includes_health: false,
         };
         FleetRequest {
             scopes: vec![scope],

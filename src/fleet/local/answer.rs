@@ -22,7 +22,7 @@ pub(crate) fn full_inventory(
 ) -> Result<Inventory, InspectError> {
     // An inventory with the health, as for `check`, is made separately. Older peers expect the
     // domUs' block devices in it, and `inventory_for_status` leaves those out.
-    if scope.health {
+    if scope.includes_health {
         own_inventory::inspect(context, scope, asker)
     } else {
         inventory_for_status(context, scope)

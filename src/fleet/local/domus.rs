@@ -29,7 +29,7 @@ pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState)
     };
     // A domU with a config here and damaged notes is listed too, so that the damage is shown.
     for failed in audit::damaged_domu_notes(context.system) {
-        if let OwnFile::DomuNotes(domu) = failed.file
+        if let OwnFile::DomuNotes(domu) = failed.kind
             && !domus.contains(&domu)
             && has_config(&domu)
         {
@@ -69,7 +69,7 @@ fn domus_in_files(system: &dyn System, host_state: &HostState) -> Vec<DomuName> 
             .iter()
             .map(|entry| entry.domu.clone()),
     );
-    domus.extend(host_state.taken_over(system).keys().cloned());
+    domus.extend(host_state.takeovers_in_force(system).keys().cloned());
     domus
 }
 

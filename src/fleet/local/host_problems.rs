@@ -15,7 +15,7 @@ use crate::system::System;
 impl LocalStatus {
     /// All of them: those of the setup, of the stray replicas and of the table.
     pub(super) fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let mut problems = self.config_problems(system);
+        let mut problems = self.setup_problems(system);
         for stray in self.stray_replica_problems(system) {
             problems.push(HostProblem {
                 resource: Some(stray.resource),
@@ -40,7 +40,7 @@ impl LocalStatus {
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
     /// * domUs in login sessions.
-    pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+    pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.listed);
         problems.extend(domu_lists::problems(system));
         // `init` gets lost entries back. If another problem advises that already, one is enough.

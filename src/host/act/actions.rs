@@ -37,7 +37,7 @@ use resources::WantedOptions;
 pub(crate) struct ActionContext {
     pub domu: DomuName,
     /// The other end of the migration.
-    pub peer: HostName,
+    pub partner: HostName,
     /// The value of `--toolstack`.
     pub toolstack: Option<Toolstack>,
     /// drbd.conf and the resources in the kernel, from the caller's last inspection of this host.
@@ -65,11 +65,11 @@ pub(crate) fn perform_action(
             home,
         } => entries::expect_incoming(system, context, resources_to_restore, home)?,
         Action::RecordArrival => entries::record_arrival(system, context)?,
-        Action::CancelIncoming => entries::end_arrival_or_visit(system, domu)?,
+        Action::EndArrivalOrVisit => entries::end_arrival_or_visit(system, domu)?,
 
         // DRBD's options and roles.
         Action::AllowTwoPrimaries(resource) => {
-            let wanted = WantedOptions::TwoPrimariesWith(&context.peer);
+            let wanted = WantedOptions::TwoPrimariesWith(&context.partner);
             resources::change_options(system, Some(context), resource, wanted)?;
             // A third host that came back while two are Primary would go StandAlone and stay so.
             // So it is kept away until `RestoreOptions`.
@@ -86,7 +86,7 @@ pub(crate) fn perform_action(
         // DRBD's connections.
         Action::DisconnectThirdHosts(resource) => {
             // This is for a cold move, and fails if a third host has come back meanwhile.
-            connections::disconnect_all_absent_thirds(system, context, resource)?
+            connections::disconnect_thirds_and_verify(system, context, resource)?
         }
         Action::Connect(resource) => connections::connect_all(system, context, resource)?,
         Action::ConnectTo(resource, host) => {

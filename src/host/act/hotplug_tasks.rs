@@ -1,6 +1,6 @@
 //! Starts the tasks that `block-drbd` does in the background.
 
-use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
+use crate::core::snapshot::{DomuSnapshot, Promoter, own_resources_of};
 use crate::host::context::Context;
 use std::io;
 
@@ -24,7 +24,7 @@ pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuSnap
         .disks
         .iter()
         .filter(|disk| disk.promoter != Promoter::HotplugScript);
-    let resources = resources_of(phy_disks);
+    let resources = own_resources_of(phy_disks);
     if resources.is_empty() {
         return;
     }

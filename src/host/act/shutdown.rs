@@ -39,7 +39,7 @@ pub(crate) fn shut_down(
         for resource in &here.replicas {
             outlived_disks::record_failed_peer_disk(
                 context.system,
-                here.major_version,
+                here.drbd_version,
                 &resource.configured,
                 &resource.replica,
             );

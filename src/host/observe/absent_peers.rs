@@ -39,7 +39,7 @@ impl DrbdState {
         host: &HostName,
     ) -> Option<BitmapUuids> {
         self.read_absent_peer(system, name, host)?
-            .bitmap_uuids_if_ahead()
+            .proof_of_absence()
     }
 
     /// Like `bitmap_uuids`, for several resources, whose metadata is read in parallel. A resource
@@ -58,7 +58,7 @@ impl DrbdState {
         let mut found = BTreeMap::new();
         for ((config, _), answer) in wanted.iter().zip(answers) {
             let peer = from_get_gi_answer(system, &config.resource, host, answer);
-            if let Some(uuids) = peer.and_then(|peer| peer.bitmap_uuids_if_ahead()) {
+            if let Some(uuids) = peer.and_then(|peer| peer.proof_of_absence()) {
                 found.insert(config.resource.clone(), uuids);
             }
         }
@@ -113,7 +113,11 @@ impl DrbdState {
     }
 
     /// The absent hosts that the disk has gone on without.
-    pub(crate) fn hosts_behind(&self, system: &dyn System, name: &ResourceName) -> Vec<HostName> {
+    pub(crate) fn absent_hosts_left_behind(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> Vec<HostName> {
         let absent = self.absent_links(name);
         absent
             .iter()
@@ -145,7 +149,7 @@ impl DrbdState {
             return false;
         }
         let absent = self.absent_links(name).len();
-        absent > 0 && self.hosts_behind(system, name).len() == absent
+        absent > 0 && self.absent_hosts_left_behind(system, name).len() == absent
     }
 }
 

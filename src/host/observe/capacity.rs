@@ -115,7 +115,7 @@ impl HostState {
         let may_fail_over = self
             .placement(system, domu, Some(&config.path))
             .may_fail_over_onto_local_disks();
-        (!may_fail_over).then(|| local_disk.why_local())
+        (!may_fail_over).then(|| local_disk.why_unusable_elsewhere())
     }
 
     /// Why Xen would find no CPU for the domU.

@@ -71,7 +71,7 @@ impl HostState {
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
     /// from peers are left out.
-    pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+    pub(crate) fn config_files_of_domu(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
         paths.retain(|path| {
             let defines = match self.read_as_config_of(system, path, domu) {

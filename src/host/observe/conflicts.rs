@@ -65,7 +65,7 @@ impl ExternallyManagedDomus {
     /// Those of Pacemaker alone, and none while it is not running. A running Pacemaker starts them
     /// itself after a host's death, so a failover leaves them to it. Otherwise only the operator
     /// can start them.
-    pub(crate) fn started_after_fencing(system: &dyn System) -> ExternallyManagedDomus {
+    pub(crate) fn of_running_pacemaker(system: &dyn System) -> ExternallyManagedDomus {
         let domus = ExternallyManagedDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
         if may_have_some && cluster_status::is_running(system) {
@@ -133,7 +133,7 @@ fn unreadable_cib(path: &str, why: String) -> Message {
 
 /// The id of the resource with which Pacemaker runs a domU. This reads the CIB, so for several
 /// domUs use [`ExternallyManagedDomus`].
-pub(crate) fn cluster_resource(system: &dyn System, domu: &DomuName) -> Option<String> {
+pub(crate) fn pacemaker_resource_of(system: &dyn System, domu: &DomuName) -> Option<String> {
     let domus = ExternallyManagedDomus::of_pacemaker(system);
     domus.pacemaker_resource_id(domu).map(String::from)
 }

@@ -19,7 +19,7 @@ impl HostState {
         for failed in audit::damaged_files(system) {
             damaged.push(
                 failed
-                    .file
+                    .kind
                     .describe_damage(failed.path, &failed.why, has_config),
             );
         }

@@ -6,7 +6,7 @@
 
 mod inquiries;
 
-pub(crate) use inquiries::{Inquiries, InquiryAnswers, add_to_snapshots};
+pub(crate) use inquiries::{Inquiries, InquiryAnswers, inquire_for_migration};
 
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
@@ -117,8 +117,8 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     if inquiry.root_ssh {
         details.root_ssh = can_log_in(system, asker);
     }
-    if !inquiry.domus.is_empty() {
-        details.domus = cpuid_of_domus(system, inquiry);
+    if !inquiry.guest_cpuids.is_empty() {
+        details.guest_cpuids = cpuid_of_domus(system, inquiry);
     }
     details
 }
@@ -180,7 +180,7 @@ fn add_replicas_below(disk: &DiskAtPath, drbd: &DrbdState, details: &mut Details
             .iter()
             .any(|listed| listed.replica.resource == *name);
         if !is_listed {
-            details.replicas.extend(drbd.replica_without_options(name));
+            details.replicas.extend(drbd.resource_without_options(name));
         }
     }
 }
@@ -225,7 +225,7 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
     let mut running: Vec<(DomuName, u32)> = Vec::new();
     for domain in xen::domains(system, Toolstack::Xl).unwrap_or_default() {
         if let Ok(domu) = domain.name.parse()
-            && inquiry.domus.contains(&domu)
+            && inquiry.guest_cpuids.contains(&domu)
         {
             running.push((domu, domain.id));
         }

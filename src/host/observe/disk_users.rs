@@ -19,7 +19,7 @@ use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::storage::{DiskExtent, DiskKind, DiskUse, DiskUser, writable_drbd_disks};
 use crate::core::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::shared_resources::writing_domu;
+use crate::host::observe::shared_resources::domu_writing_through;
 use crate::host::store::domu_lock;
 use crate::system::System;
 use crate::xen;
@@ -35,7 +35,7 @@ impl HostState {
         snapshot.differing_replicas = self.differing_replicas();
         // Finding the users reads all configs, so it is only done if they can matter.
         if self.may_write_together_with_a_peer() {
-            snapshot.disk_users = self.current_and_imminent_disk_users(system);
+            snapshot.disk_users = self.running_and_imminent_disk_users(system);
             snapshot.has_unread_disks = self.has_guest_with_unread_disks(system);
         }
     }
@@ -61,7 +61,7 @@ impl HostState {
         // The extra domains of a migration, such as `web--incoming`, write nothing.
         let may_write = |domain: &Domain| {
             domain.is_guest(&self.domains)
-                && writing_domu(domain).is_some()
+                && domu_writing_through(domain).is_some()
                 && domain.name != XENSTORE
         };
         self.domains
@@ -89,7 +89,7 @@ impl HostState {
         let mut users = self.disk_users(system).to_vec();
         users.retain(|user| user.domu != snapshot.domu);
         if !may_use_any_volume {
-            users.retain(|user| user.first_blocked_disk(disks).is_some());
+            users.retain(|user| user.find_blocked_disk(disks).is_some());
         }
         users
     }
@@ -108,7 +108,7 @@ impl HostState {
                 continue;
             }
             // This leaves out the extra domains of a migration.
-            if let Some(domu) = writing_domu(domain) {
+            if let Some(domu) = domu_writing_through(domain) {
                 users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
             }
         }
@@ -116,7 +116,7 @@ impl HostState {
     }
 
     /// The running and the imminent users. This reads all configs, so only a start asks for it.
-    pub(crate) fn current_and_imminent_disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
+    pub(crate) fn running_and_imminent_disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = self.disk_users(system).to_vec();
         let running: HashSet<DomuName> = users.iter().map(|user| user.domu.clone()).collect();
         for config in self.all_configs(system) {

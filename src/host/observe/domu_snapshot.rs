@@ -61,7 +61,7 @@ impl HostState {
         let has_domain = !snapshot.domains.is_empty();
         if is_sending {
             // The holder of the lock is this process itself.
-            snapshot.locked_by = None;
+            snapshot.domu_lock_holder = None;
         }
         self.prefetch_in_parallel(system, domu, has_domain, purpose)?;
 
@@ -130,7 +130,7 @@ impl HostState {
             SnapshotPurpose::Sending => self.info.get().is_none() && xen::version(system).is_none(),
             SnapshotPurpose::Arrival => false,
         };
-        let wants_stored_configs = has_domain && !is_arrival && self.domain_details.get().is_none();
+        let wants_stored_configs = has_domain && !is_arrival && self.stored_configs.get().is_none();
         // DRBD 8.3 cannot show the options of all resources in one call.
         let can_show_all_options = matches!(
             self.drbd.major_version,
@@ -162,7 +162,7 @@ impl HostState {
         }
         if let Some(answer) = next_answer_if(wants_stored_configs) {
             let stored_configs = xen::parse_all_stored_configs(toolstack, answer);
-            let _ = self.domain_details.set(stored_configs.unwrap_or_default());
+            let _ = self.stored_configs.set(stored_configs.unwrap_or_default());
         }
         if let Some(options) = next_answer_if(wants_options) {
             let _ = self.drbd_options.set(drbd::parse_show_all(options));
@@ -193,7 +193,7 @@ impl HostState {
         snapshot: &mut DomuSnapshot,
     ) {
         // A command that holds the domU's lock may be changing its disks.
-        if snapshot.seems_stopped_everywhere() && snapshot.locked_by.is_none() {
+        if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
             snapshot.old_data = generations::old_data_of_domu(system, snapshot);
         }
         // A guest that reboots has no running domain for a moment, and must not count as stopped.

@@ -24,10 +24,10 @@ pub(crate) struct DrbdState {
 
 /// Reads drbd.conf and asks the kernel.
 pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
-    read_drbd_conf(system, host).with_replicas(system)
+    read_drbd_conf(system, host).with_current_replicas(system)
 }
 
-/// Reads drbd.conf and DRBD's version. `replicas` stays empty until [`DrbdState::with_replicas`].
+/// Reads drbd.conf and DRBD's version. `replicas` stays empty until [`DrbdState::with_current_replicas`].
 pub(crate) fn read_drbd_conf(system: &dyn System, host: &HostName) -> DrbdState {
     parse_drbd_conf(system, host, system.run(&drbd::argv::dump_xml()))
 }
@@ -87,11 +87,11 @@ impl DrbdState {
             },
             ..DrbdState::default()
         };
-        conf_only.with_replicas(system)
+        conf_only.with_current_replicas(system)
     }
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
-    pub(crate) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
+    pub(crate) fn with_current_replicas(mut self, system: &dyn System) -> DrbdState {
         match self.query_replicas(system) {
             Ok(replicas) => self.replicas = replicas,
             Err(why) => {
@@ -128,7 +128,7 @@ impl DrbdState {
         name: &ResourceName,
         all_options: Option<&ShowOutput>,
     ) -> Option<ResourceSnapshot> {
-        let resource = self.replica_without_options(name)?;
+        let resource = self.resource_without_options(name)?;
         // Only a resource that is up has options in force.
         let version = self.major_version.filter(|_| resource.replica.is_up());
         let running = version.and_then(|version| {
@@ -146,7 +146,7 @@ impl DrbdState {
     }
 
     /// A resource as it was read, without the options in force. No program is run for it.
-    pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
+    pub(crate) fn resource_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
         let in_kernel = self.kernel_replica(name).cloned();
         Some(ResourceSnapshot {
             configured: self.configured_resource(name)?.clone(),

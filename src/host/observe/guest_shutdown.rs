@@ -2,7 +2,7 @@
 //! warn if nothing does. Normally that is the job of xendomains.
 
 use crate::core::settings::shell_value;
-use crate::core::xendomains::{NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL, StopSettings};
+use crate::core::xendomains::{NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING, StopSettings};
 use crate::host::observe::conflicts::starts_at_boot;
 use crate::host::observe::xendomains::SETTINGS_FILES;
 use crate::system::System;
@@ -34,7 +34,7 @@ pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     let stop = StopSettings {
         auto_only: shell_value(&settings, "XENDOMAINS_AUTO_ONLY"),
         shutdown: shell_value(&settings, "XENDOMAINS_SHUTDOWN"),
-        shutdown_all: shell_value(&settings, SHUTDOWN_ALL),
+        shutdown_all: shell_value(&settings, SHUTDOWN_ALL_SETTING),
     };
     if stop.leave_domus_running() && !script.contains(DEBIAN_HELPER) {
         return Some(NoShutdownReason::Settings(file.to_string()));

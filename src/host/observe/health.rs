@@ -79,7 +79,7 @@ pub(super) fn inspect(
             && drbd.conf.waits_at_boot,
         xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
         bridges_without_uplink: bridges_without_uplink(host_state.bridges(system)),
-        other_hosts_in_drbd_conf,
+        hosts_named_instead: other_hosts_in_drbd_conf,
         xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
         drbd_module_version: drbd::module_version(system),

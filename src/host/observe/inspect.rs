@@ -85,7 +85,7 @@ pub(crate) struct HostState {
 
     // The domains and their disks.
     /// The output of `xl list -l`.
-    pub(super) domain_details: Rc<OnceCell<Vec<xen::StoredDomainConfig>>>,
+    pub(super) stored_configs: Rc<OnceCell<Vec<xen::StoredDomainConfig>>>,
     /// The disks of the domains in `xl list -l`.
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
     /// The resources on which some domU has a volume or an image.

@@ -46,7 +46,7 @@ pub(crate) fn take_inventory(
     let filter = ScopeFilter::new(&host_state, &configs, scope);
     configs.retain(|c| filter.has_domu(&c.domu));
     // The further facts that `check` needs.
-    let health = if scope.health {
+    let health = if scope.includes_health {
         Some(health::inspect(
             context,
             &host_state,
@@ -66,7 +66,7 @@ pub(crate) fn take_inventory(
     let dead_hosts = host_state
         .drbd
         .valid_dead_declarations(system, needs_metadata);
-    let mut taken_over = host_state.taken_over(system).clone();
+    let mut taken_over = host_state.takeovers_in_force(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));
     // The disks that DRBD calls only Consistent, although no absent host has newer data.
     let resources = host_state
@@ -75,7 +75,9 @@ pub(crate) fn take_inventory(
         .iter()
         .map(|replica| &replica.resource);
     let consistent_but_newest = resources
-        .filter(|name| needs_metadata(name) && host_state.drbd.has_newest_data(system, name))
+        .filter(|name| {
+            needs_metadata(name) && host_state.drbd.is_consistent_but_newest(system, name)
+        })
         .cloned()
         .collect();
     // The guests that run here on a shared resource which is not connected. The advice for a split
@@ -137,7 +139,7 @@ pub(crate) fn take_inventory(
         receiving,
         awaiting_autostart,
         peers,
-        peers_with_unknown_role: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
+        peers_not_shown_by_kernel: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
         drbd_addresses: drbd.conf.addresses,
         configured: drbd.conf.resources,
         protocol: PROTOCOL,

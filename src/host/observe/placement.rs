@@ -15,7 +15,7 @@ use crate::core::migrate_options;
 use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::placement::{HostRecords, Placement};
-use crate::core::snapshot::resources_of;
+use crate::core::snapshot::own_resources_of;
 use crate::core::standby::describe::InOtherLists;
 use crate::core::standby::list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::status_file::StateEntry;
@@ -42,7 +42,7 @@ impl HostState {
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
 
         let takeover = match &notes.takeover {
-            Some(takeover) if self.taken_over(system).contains_key(domu) => Some(takeover),
+            Some(takeover) if self.takeovers_in_force(system).contains_key(domu) => Some(takeover),
             _ => None,
         };
         // With `--ignore disks`, a failover may use the disks that this host has outside DRBD.
@@ -117,7 +117,7 @@ impl HostState {
     ///
     /// A domU that has moved elsewhere is left out, but its takeover is not deleted here. The other
     /// host may be Primary only for a start that then fails, and the takeover then counts again.
-    pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
+    pub(crate) fn takeovers_in_force(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
             let mut found = domu_notes::takeovers(system);
             found.retain(|domu, _| !self.has_moved_elsewhere(system, domu));
@@ -131,12 +131,12 @@ impl HostState {
     /// that fails still needs it, and one that succeeds passes it on.
     pub(crate) fn has_moved_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         !self.has_domain(domu)
-            && !self.is_moving(system, domu)
+            && !self.is_migrating_or_locked(system, domu)
             && self.is_written_elsewhere(system, domu)
     }
 
     /// Whether the domU has an unfinished migration, or a process holds its lock for any purpose.
-    pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_migrating_or_locked(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
             .state_entry(domu)
             .is_some_and(StateEntry::is_unfinished)
@@ -146,7 +146,7 @@ impl HostState {
     /// Whether at least one writable disk in the domU's config is Primary on a peer, and not here.
     pub(crate) fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         let (_, disks) = self.find_config(system, domu);
-        resources_of(disks.iter().filter(|disk| disk.writable))
+        own_resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()
             .filter_map(|name| self.drbd.kernel_replica(name))
             .any(|replica| replica.role != Role::Primary && replica.peer_is_primary())

@@ -67,7 +67,7 @@ impl HostState {
     /// Whether this is a *one-host disk*: it is writable, and only one host at a time can use it,
     /// although a resource below it allows two Primaries. A thin volume is an example. Being
     /// Primary here is then no proof that the other host does not use the disk.
-    pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
+    pub(super) fn is_one_host_disk(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
         };
@@ -107,7 +107,7 @@ impl HostState {
     ) -> Vec<ResourceSnapshot> {
         resources_below(disks)
             .into_iter()
-            .filter_map(|name| self.drbd.replica_without_options(name))
+            .filter_map(|name| self.drbd.resource_without_options(name))
             .filter(|resource| resource.configured.options.two_primaries)
             .collect()
     }
@@ -118,7 +118,7 @@ impl HostState {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
             if replica.differs_from_a_peer() && self.allows_two_primaries(&replica.resource) {
-                found.extend(self.drbd.replica_without_options(&replica.resource));
+                found.extend(self.drbd.resource_without_options(&replica.resource));
             }
         }
         found
@@ -181,7 +181,7 @@ impl HostState {
         let mut guests = BTreeSet::new();
         for (domain, disks) in self.domains_with_disks(system) {
             if disks.iter().any(is_on_it) {
-                guests.extend(writing_domu(domain));
+                guests.extend(domu_writing_through(domain));
             }
         }
         Vec::from_iter(guests)
@@ -224,7 +224,7 @@ fn is_only_a_domus_disk(
 
 /// The domU that writes through this domain. `None` for the extra domains of a migration, which
 /// write nothing.
-pub(super) fn writing_domu(domain: &Domain) -> Option<DomuName> {
+pub(super) fn domu_writing_through(domain: &Domain) -> Option<DomuName> {
     domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }
 

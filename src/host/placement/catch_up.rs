@@ -101,7 +101,7 @@ fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
             host,
             // The lists of domUs are not read here. So the host counts as the home only if the
             // takeover itself names it.
-            has_entry: false,
+            is_home_by_its_list: false,
         };
         record(context, domu, event);
     }

@@ -63,7 +63,7 @@ impl From<Box<FailedPlacementWrite>> for Failure {
 
 /// Describes the `stop` or `start` that runs on the host `us`, for the domU's mark: who has ordered
 /// it, when and why.
-pub(crate) fn stop_or_start_order(context: Context<'_>, us: &HostName) -> OperatorCommand {
+pub(crate) fn stop_or_start_command(context: Context<'_>, us: &HostName) -> OperatorCommand {
     OperatorCommand {
         operator: history::requester(context).unwrap_or_else(|| us.to_string()),
         now: Moment::from(context.system.now()),
@@ -166,9 +166,9 @@ fn save_on_peer(
     let request = match &host_write.write {
         PlacementWrite::Mark(mark) => LifecycleRequest::Mark(mark.clone()),
         PlacementWrite::TakeOver(takeover) => LifecycleRequest::TakeOver(takeover.clone()),
-        PlacementWrite::EndTakeover => LifecycleRequest::EndTakeOver,
+        PlacementWrite::EndTakeover => LifecycleRequest::EndTakeover,
         // The action that clears the entry of a cancelled migration also clears that of a visit.
-        PlacementWrite::EndVisit(_) => return peer.act(&change.domu, &[Action::CancelIncoming]),
+        PlacementWrite::EndVisit(_) => return peer.act(&change.domu, &[Action::EndArrivalOrVisit]),
         // Does not occur: a host decides on this write only for its own disks.
         PlacementWrite::AcceptLocalDisks => return Ok(()),
     };
@@ -196,7 +196,7 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
 }
 
 /// Whether this host has saved a takeover of the domU. This only reads a file, so it is cheap.
-/// Unlike `HostState::taken_over`, it also counts a domU whose disks another host uses by now.
+/// Unlike `HostState::takeovers_in_force`, it also counts a domU whose disks another host uses by now.
 pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
     domu_notes::takeover(system, domu).is_some()
 }

@@ -20,7 +20,7 @@ use std::str::FromStr;
 /// A file that has failed the audit, because it is damaged or cannot be read.
 pub(crate) struct FailedFile {
     /// Which kind of file it is.
-    pub file: OwnFile,
+    pub kind: OwnFile,
     pub path: String,
     pub why: Message,
 }
@@ -76,7 +76,11 @@ impl<'a> FileAudit<'a> {
         };
         if let Some(why) = why {
             let path = path.to_string();
-            self.failed.push(FailedFile { file, path, why });
+            self.failed.push(FailedFile {
+                kind: file,
+                path,
+                why,
+            });
         }
     }
 

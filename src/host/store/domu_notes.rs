@@ -210,7 +210,11 @@ pub(crate) fn save_abandoned_data(
 
 /// Like `save_abandoned_data`, for old data that another host has reported. It is saved here too,
 /// because that host may not answer at the next start. An error is only logged.
-pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
+pub(crate) fn save_reported_abandoned_data(
+    system: &dyn System,
+    domu: &DomuName,
+    old: &AbandonedData,
+) {
     if let Err(why) = save_abandoned_data(system, domu, old.clone()) {
         system.log(&why.english());
     }
@@ -218,7 +222,7 @@ pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &Abandone
 
 /// Forgets the abandoned data of one resource, because no disk has it any more. An error is only
 /// logged.
-pub(in crate::host) fn forget_old_data(
+pub(in crate::host) fn forget_abandoned_data_of(
     system: &dyn System,
     domu: &DomuName,
     resource: &ResourceName,
@@ -230,6 +234,9 @@ pub(in crate::host) fn forget_old_data(
 }
 
 /// Forgets all abandoned data, because the operator has had the domU started on it.
-pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn forget_all_abandoned_data(
+    system: &dyn System,
+    domu: &DomuName,
+) -> Result<(), Message> {
     update(system, domu, |notes| notes.abandoned.clear())
 }

@@ -14,7 +14,7 @@ mod reason;
 
 use crate::core::advice;
 use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::inventory::HostProblem;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, unique};
@@ -125,7 +125,7 @@ fn carry_out(
     backend: &Backend,
     name: &str,
     minor: u32,
-    dead_peers: &[DeadPeer],
+    dead_peers: &[DiskDeclaration],
 ) -> Result<(), Message> {
     let system = context.system;
     match decision {
@@ -157,7 +157,7 @@ fn carry_out(
 }
 
 /// Probes the hosts that were declared dead, and fails if one of them responds.
-fn check_still_silent(system: &dyn System, dead_peers: &[DeadPeer]) -> Result<(), Message> {
+fn check_still_silent(system: &dyn System, dead_peers: &[DiskDeclaration]) -> Result<(), Message> {
     let hosts = unique(dead_peers.iter().map(|peer| peer.host.clone()));
     let mut peers = Peers::new(system, &hostname::host(system)?);
     let witnesses = &[];

@@ -1,7 +1,7 @@
 //! Collects the facts about a disk that is to be attached, for the decision in `core`.
 
 use crate::core::advice::{self, Advice};
-use crate::core::dead_host::DeadPeer;
+use crate::core::dead_host::DiskDeclaration;
 use crate::core::domu_config::disks::parse_script_target;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -58,7 +58,7 @@ impl<'a> NewDisk<'a> {
 
     /// Collects the facts about this disk, and decides how it is attached. Fails without a decision
     /// if Dom0 or another guest on this host is in the way.
-    pub(super) fn decide(&self, dead_peers: &[DeadPeer]) -> Result<AttachDecision, Message> {
+    pub(super) fn decide(&self, dead_peers: &[DiskDeclaration]) -> Result<AttachDecision, Message> {
         let system = self.system;
         let domu = self.domu_or_placeholder()?;
         // A state file that cannot be read stops only a new start, so `core` is given the error.
@@ -101,7 +101,7 @@ impl<'a> NewDisk<'a> {
             replica: &self.resource.replica,
             resource_config: &self.resource.configured,
             state_entry,
-            is_shared: is_shareable,
+            is_shareable_with_other_guests: is_shareable,
             trust_quorum,
             dead_peers,
             lock_holder,

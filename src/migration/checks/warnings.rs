@@ -42,7 +42,7 @@ fn warn_of_network(
     target: &DomuSnapshot,
     migration: &Migration,
 ) {
-    let mut notes = network::warnings(source, target);
+    let mut notes = network::bridge_warnings(source, target);
     if migration.transfer == Transfer::Cold {
         // A cold move restarts the guest, which gives each network card without `mac=` a new
         // address. Both the present addresses and the config are taken from the source.

@@ -110,7 +110,7 @@ fn announce(
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
     let leaving = Step::here(Action::WriteStateEntry(
-        migration.entry_when_leaving(domu, to_disconnect),
+        migration.entry_before_cold_move(domu, to_disconnect),
     ));
     session.execute(to, &[leaving]).map_err(failed)?;
     // `migration.home` is set only if the home is not the source.

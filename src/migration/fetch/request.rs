@@ -97,7 +97,7 @@ impl SenderOutput<'_> {
                 sent_bytes,
                 memory_bytes,
             } => {
-                self.progress.sent(sent_bytes, memory_bytes);
+                self.progress.note_sent(sent_bytes, memory_bytes);
                 if self.progress.needs_lines() {
                     console.say(to, line);
                 }
@@ -105,7 +105,7 @@ impl SenderOutput<'_> {
             To::Step => console.say(to, line),
             To::CopyTotals { sent_mib, wire_mib } => {
                 console.say(to, line);
-                wire::emit_event(context, domu, sent_mib, wire_mib);
+                wire::emit_totals_event(context, domu, sent_mib, wire_mib);
             }
             To::PauseTime { pause_ms } => {
                 self.progress.pause = Some(Duration::from_millis(pause_ms.into()));

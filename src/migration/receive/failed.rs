@@ -54,7 +54,7 @@ impl FailedReceive {
         let (system, domu) = (context.system, &self.domu);
         let action_context = ActionContext {
             domu: domu.clone(),
-            peer: self.peer.clone(),
+            partner: self.peer.clone(),
             toolstack: context.toolstack,
             drbd: None,
             replicas: vec![],

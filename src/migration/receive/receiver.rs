@@ -228,7 +228,7 @@ impl<'a> Receiver<'a> {
         // A shared resource must be Primary, UpToDate and connected on both hosts. The wait above
         // has just read the roles again.
         for name in &self.incoming.checks.shared_resources {
-            let resource = self.drbd.replica_without_options(name);
+            let resource = self.drbd.resource_without_options(name);
             let resource = resource.ok_or_else(|| unknown_resource_error(name))?;
             check_handover(&resource, &self.peer)?;
         }

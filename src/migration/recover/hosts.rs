@@ -71,8 +71,8 @@ pub(super) fn correct_state_entry(
     let mut exit = Exit::Done;
     for host in &correction.former_hosts {
         session.connect_peer(host);
-        // `CancelIncoming` also ends the state entry of a visit that is over.
-        if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
+        // `EndArrivalOrVisit` also ends the state entry of a visit that is over.
+        if let Err(why) = session.execute(host, &[Step::there(Action::EndArrivalOrVisit)]) {
             let recover = Advice::recover(&entry.domu).on(host);
             context.err(msg!("Cleanup pending: {}\n  {}", why, recover));
             exit = Exit::Failed;
@@ -97,7 +97,8 @@ pub(super) fn refuse_if_disks_are_taken(
     // Who else uses the disks of a domU without a domain is not in the snapshot `here`. The
     // inspection that `status` makes does find that out.
     let only_this_domu = std::slice::from_ref(&here.domu);
-    let status = LocalStatus::of(context, session::host_state(context)?, only_this_domu)?;
+    let status =
+        LocalStatus::from_host_state(context, session::host_state(context)?, only_this_domu)?;
     let domu = status.fleet.domu(&here.domu);
     let Some((resource, user)) = domu
         .here()

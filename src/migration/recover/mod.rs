@@ -76,7 +76,7 @@ pub(crate) fn run(
 /// Recovers a domU at the request of another host. That may name any domU, so one that this host
 /// does not know is refused. Unlike [`run`], this does not wait for an `xl` that still migrates the
 /// domU. That holds the domU's lock, so the recovery fails at once.
-pub(crate) fn run_for_peer(context: Context<'_>, domu: &DomuName) -> CommandResult {
+pub(crate) fn recover_if_known(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let host_state = session::host_state(context)?;
     if !host_state.knows_domu(context.system, domu) {
         let text = msg!("{} does not know {}.", host_state.host, domu);
@@ -115,7 +115,7 @@ pub(crate) fn end_interrupted_migration(context: Context<'_>, domu: &DomuName) -
 /// Recovers every domU that has an unfinished migration, or another problem that `recover` solves.
 fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     // Without names, this inspects all domUs that `status` lists.
-    let status = LocalStatus::of(context, host_state.clone(), &[])?;
+    let status = LocalStatus::from_host_state(context, host_state.clone(), &[])?;
     let domus = domus_to_recover(context, host_state, &status)?;
 
     // This host may also have replicas of other domUs, such as one that migrates between two other

@@ -67,7 +67,7 @@ fn act_on_answer(
 ) -> CommandResult<RecoveryCourse> {
     // A command on the peer is working on the domU. A `reverse` or `recover` is no obstacle: it
     // holds its lock while it waits for another host, and may have asked for this recovery.
-    if let Some(holder) = &there.locked_by
+    if let Some(holder) = &there.domu_lock_holder
         && !holder.waits_for_peer()
     {
         return Err(session::locked_failure(&here.domu, holder));
@@ -181,7 +181,7 @@ fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult
     context.step(msg!("{}: recovering on {}, its source", domu, peer));
     session.may_have_changed.set(true);
     let remote = RemoteHost::new(context.system, &session.us, peer);
-    let exit = match remote.settle_migration(context.console, &domu) {
+    let exit = match remote.recover_migration(context.console, &domu) {
         Ok(code) => Exit::from_code(code),
         Err(error) if error.has_changed_nothing() => return Err(error.into()),
         // The peer may have begun the recovery, so its result is not known.

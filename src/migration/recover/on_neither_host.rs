@@ -135,7 +135,7 @@ fn update_state_files(
     if has_entry_of_migration(there, &here.host) {
         // This does nothing to an entry `Leaving`. The peer is the source then, and that entry
         // stays until it runs the recovery itself.
-        steps.push(Step::there(Action::CancelIncoming));
+        steps.push(Step::there(Action::EndArrivalOrVisit));
     }
     let action_here = action_on_entry_here(session, migration, here);
     steps.push(Step::here(action_here));

@@ -37,7 +37,7 @@ pub(super) fn report_nothing_to_settle(
     // afterwards.
     if exit == Exit::Done && !replicas::disagree(context.system, here) {
         context.out(closing_message(session, here, there));
-        session::warn_if_unwatched(context, here);
+        session::warn_if_xl_monitor_lost(context, here);
     }
     exit
 }
@@ -105,7 +105,7 @@ fn stopped_domu_message(
     there: Option<&DomuSnapshot>,
 ) -> Message {
     let domu_on_hosts = Domu::from_snapshots(here, there);
-    if let Some(old) = domu_on_hosts.abandoned_data() {
+    if let Some(old) = domu_on_hosts.old_data() {
         let problem = Problem::StoppedOnOldData(old.clone());
         let note = domu_on_hosts
             .problem_on(domu_on_hosts.here(), problem)

@@ -186,7 +186,7 @@ impl MigrationRecovery<'_, '_> {
         if runs_here {
             // Warn if there is no `xl` process that would restart the domU when the guest reboots.
             let context = self.session.context;
-            session::warn_if_unwatched(context, &self.session.inspect_here()?);
+            session::warn_if_xl_monitor_lost(context, &self.session.inspect_here()?);
         }
         if let Some(report_exit) = self.report_other_disconnections() {
             // The higher exit code wins, and success is the lowest.
@@ -307,7 +307,7 @@ fn release_target(session: &Session<'_>, target: &HostName) {
             .iter()
             .cloned()
             .map(Action::RestoreOptions);
-        let actions = restore.chain([Action::CancelIncoming]);
+        let actions = restore.chain([Action::EndArrivalOrVisit]);
         let steps: Vec<Step> = actions.map(Step::there).collect();
         let _ = session.execute(target, &steps);
     }

@@ -49,8 +49,8 @@ fn clear_forwarding_entries(
     hosts.extend(others);
     for host in &hosts {
         session.connect_peer(host);
-        // Despite its name, `CancelIncoming` also ends a forwarding entry.
-        if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
+        // Despite its name, `EndArrivalOrVisit` also ends a forwarding entry.
+        if let Err(why) = session.execute(host, &[Step::there(Action::EndArrivalOrVisit)]) {
             let recover = Advice::recover(domu).on(host);
             context.warn(msg!("Cleanup pending: {}\n  {}", why, recover));
         }

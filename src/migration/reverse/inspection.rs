@@ -27,7 +27,7 @@ pub(super) fn needed_depth(context: Context<'_>, flags: &MigrateFlags) -> Snapsh
     if flags.dry_run || flags.cold || prints_json {
         SnapshotDepth::Full
     } else {
-        SnapshotDepth::Brief
+        SnapshotDepth::Short
     }
 }
 

@@ -133,7 +133,7 @@ fn settle(
     // The transfer may have failed because the link was cut. So DRBD is checked again when it has
     // had time to notice that, and if it is disconnected, the migration is settled once more.
     if is_rolled_back
-        && sent.as_ref().is_err_and(|failure| !failure.cancelled)
+        && sent.as_ref().is_err_and(|failure| !failure.is_ended_by_us)
         && session.context.sleep(TIME_TO_NOTICE_CUT_LINK) == SleepEnd::Elapsed
         && !session.is_replicating()
     {
@@ -217,9 +217,9 @@ fn print_hints_after_failure(
     }
     // `xl migrate` may have suspended the guest before it failed or was ended. Up to Xen 4.19, the
     // `xl` that monitors a domU ends when that is suspended.
-    let may_have_suspended = failure.has_log || failure.cancelled;
+    let may_have_suspended = failure.has_log || failure.is_ended_by_us;
     if may_have_suspended {
-        session::warn_if_unwatched(context, &session.inspect_here()?);
+        session::warn_if_xl_monitor_lost(context, &session.inspect_here()?);
     }
     Ok(())
 }
@@ -230,7 +230,7 @@ fn print_transfer_failure(context: Context<'_>, failure: &TransferFailure, arriv
     if arrived {
         // Only the end of the connection was lost.
         context.step(failure.why.clone());
-    } else if failure.cancelled {
+    } else if failure.is_ended_by_us {
         // `should_stop`: this process has got a signal, or its deadline has passed. If neither that
         // nor `is_deliberate` explains the cancellation, it was due to a fault, and is an error.
         let channel = if failure.is_deliberate || context.should_stop() {
@@ -256,7 +256,7 @@ fn has_crashed_on_target(
         return false;
     };
     let inspect_target = || session.inspect_peer()?.ok();
-    crash::watch(session.context, source, target, target_now, inspect_target)
+    crash::has_crashed_on_arrival(session.context, source, target, target_now, inspect_target)
 }
 
 /// Reports a crash on the target, and what `on_crash` has made of the domU.
@@ -268,7 +268,7 @@ fn report_crash_on_target(
 ) -> CommandResult {
     let context = session.context;
     // A `migrate ALL` is told at once, so that it sends no more domUs there.
-    crash::announce(context, target);
+    crash::tell_batch_of_crash(context, target);
     crash::report(context, target, source);
     // With `on_crash="restart"`, `xl` needs some time to create a new domain.
     context.system.sleep_uninterrupted(crash::RESTART_TIME);

@@ -89,7 +89,7 @@ impl Session<'_> {
     /// operator takes it for empty, and may reboot it with the domU on it.
     fn has_arrived_on_emptied_host(&self, migration: &Migration, outcome: &Outcome) -> bool {
         let target = self.last_peer_snapshot.as_ref();
-        migration.empties_source
+        migration.is_typed_migrate_all
             && matches!(outcome, Outcome::Arrived(_))
             && target.is_some_and(|target| target.was_just_emptied)
     }

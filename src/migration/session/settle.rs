@@ -361,7 +361,9 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
 fn note_steps_tried(migration: &mut Migration, steps: &[Step]) {
     for step in steps {
         match &step.action {
-            Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
+            Action::Connect(resource) => {
+                migration.resources_tried_to_connect.push(resource.clone())
+            }
             Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
             Action::Resume { .. } => migration.has_tried_resume = true,
             _ => {}

@@ -37,7 +37,7 @@ impl<'a> Session<'a> {
 
     /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
     pub(crate) fn inspect_domains(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.read_host_state(HostStateCache::inspect_domains)?;
+        let host_state = self.read_host_state(HostStateCache::inspect_without_drbd_options)?;
         Ok(self.domains_snapshot_from(&host_state))
     }
 

@@ -33,7 +33,7 @@ impl Session<'_> {
     fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {
         let action_context = ActionContext {
             domu: self.domu.clone(),
-            peer: peer.clone(),
+            partner: peer.clone(),
             toolstack: self.context.toolstack,
             drbd: self.drbd.clone(),
             replicas: self.replicas.borrow().clone(),

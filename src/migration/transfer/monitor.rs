@@ -27,7 +27,7 @@ use crate::migration::pause::{self, PauseWatch};
 use crate::migration::progress::Progress;
 use crate::migration::wire;
 use crate::msg;
-use crate::peer::retry::RETRY_DELAYS;
+use crate::peer::retry::RETRY_DELAY_SECONDS;
 use crate::system::{Call, CallError, Flow, Output, ProgramEvent, SleepEnd};
 use crate::xen;
 use std::time::Duration;
@@ -107,7 +107,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// again, once for each of the `RETRY_DELAY_SECONDS`.
     fn run_until_let_in(&mut self, call: &Call) -> Result<Output, CallError> {
         let context = self.context;
-        let mut delays = RETRY_DELAYS.iter();
+        let mut delays = RETRY_DELAY_SECONDS.iter();
         loop {
             let system = context.system;
             let output = system.watch(call, &mut |event| self.on_event(event));
@@ -209,7 +209,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             && !options.leave_paused
         {
             self.progress.pause = Some(time);
-            pause::report(context, here, time);
+            pause::report_pause(context, here, time);
         }
     }
 
@@ -233,7 +233,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         });
         TransferFailure {
             why,
-            cancelled,
+            is_ended_by_us: cancelled,
             is_deliberate,
             has_log: !cancelled,
         }
@@ -249,7 +249,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// the domU would go on with older data, or without its `phy:` disks, and `xl` would still say
     /// "Migration successful". If DRBD cannot be read, the migration goes on.
     fn lost_replication(&self) -> Option<Message> {
-        let (system, version) = (self.context.system, self.here.major_version?);
+        let (system, version) = (self.context.system, self.here.drbd_version?);
         if version == DrbdVersion::V9 && !self.ticks.is_multiple_of(DRBD9_CHECK_SECONDS) {
             return None;
         }

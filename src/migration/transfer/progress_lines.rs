@@ -41,7 +41,7 @@ impl ProgressLines {
         if memory_bytes == 0 {
             return;
         }
-        progress.sent(sent_bytes, memory_bytes);
+        progress.note_sent(sent_bytes, memory_bytes);
 
         let tenths = (sent_bytes * 10 / memory_bytes).min(10);
         if tenths > self.printed_tenths && progress.needs_lines() {

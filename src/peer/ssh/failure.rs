@@ -189,7 +189,7 @@ impl SshFailure {
                 "The migration key must have no passphrase: ssh-keygen -p -f {}",
                 key_path(us)
             )),
-            SshFailure::NoSuchHost => no_such_host(peer),
+            SshFailure::NoSuchHost => no_such_host_advice(peer),
             SshFailure::Unreachable | SshFailure::NoNetwork | SshFailure::NoSession => Advice::Do(
                 msg!("Check the link to {}, and its sshd: {}", peer, by_hand),
             ),
@@ -256,7 +256,7 @@ fn algorithm_option(stderr: &str) -> &'static str {
 }
 
 /// The advice for a peer whose name has no address.
-pub(crate) fn no_such_host(peer: &HostName) -> Advice {
+pub(crate) fn no_such_host_advice(peer: &HostName) -> Advice {
     Advice::Do(msg!(
         "Add {} to DNS or /etc/hosts, or to {}.",
         peer,

@@ -33,7 +33,12 @@ impl Standby<'_> {
         }
         // After a takeover, the domU has written to the disks that the copy here names. If the new
         // config lacks one of them, the copy may be all that tells where the newest data is.
-        if would_lose_a_disk && self.host_state.taken_over(system).contains_key(domu) {
+        if would_lose_a_disk
+            && self
+                .host_state
+                .takeovers_in_force(system)
+                .contains_key(domu)
+        {
             return Ok(());
         }
         config_copies::save_copy(system, self.peer, domu, new.bytes)

@@ -25,7 +25,7 @@ impl Standby<'_> {
             return;
         }
         // The takeover stays while the domU is here, and during a move, which needs it if it fails.
-        if host_state.has_domain(domu) || host_state.is_moving(system, domu) {
+        if host_state.has_domain(domu) || host_state.is_migrating_or_locked(system, domu) {
             return;
         }
         // The list alone is not trusted: DRBD must show that the peer uses one of those disks.
@@ -35,7 +35,7 @@ impl Standby<'_> {
             // "Unasked": there is no snapshot of the peer, only its list.
             let event = PlacementEvent::RunsOnUnasked {
                 host: self.peer,
-                has_entry: true,
+                is_home_by_its_list: true,
             };
             if let Err(why) = placement::record_here(system, &here, event) {
                 system.log(&why.english());
@@ -46,7 +46,7 @@ impl Standby<'_> {
     /// Whether DRBD shows the resource as Secondary here, and as Primary on a host that may be the
     /// peer.
     fn is_used_by_peer(&self, name: &ResourceName) -> bool {
-        let Some(resource) = self.host_state.drbd.replica_without_options(name) else {
+        let Some(resource) = self.host_state.drbd.resource_without_options(name) else {
             return false;
         };
         let is_peer_primary =

@@ -32,7 +32,7 @@ impl RestorationPlanner<'_> {
         let (fleet, host_state) = (self.fleet, self.host_state);
         // The first inventory is this host's.
         for other in fleet.inventories().into_iter().skip(1) {
-            for domu in other.domus_hosted_for(&host_state.host) {
+            for domu in other.domus_kept_for(&host_state.host) {
                 if self.still_needs_entry(domu) {
                     self.guess_entry(domu, &other.host);
                 }

@@ -32,7 +32,7 @@ impl CreationTurn for NoQueue {
 }
 
 /// Creates the domUs of all claims in parallel, and finishes the claims.
-pub(crate) fn create<'a>(
+pub(crate) fn create_all<'a>(
     system: &dyn System,
     claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,

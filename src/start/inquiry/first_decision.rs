@@ -13,7 +13,7 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::DesiredState;
 use crate::core::placement::events::PlacementEvent;
-use crate::core::snapshot::resources_of;
+use crate::core::snapshot::own_resources_of;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
@@ -47,7 +47,7 @@ impl StartInquiry {
             return decision;
         }
         let decision = self.ask_and_decide_again(system, host_state, wanted, boot_state);
-        if matches!(&decision, Decision::Ignored(reason) if reason.is_stopped_on_purpose) {
+        if matches!(&decision, Decision::LeftAlone(reason) if reason.is_stopped_on_purpose) {
             record_end(system, host_state, &wanted.planned.domu);
         }
         decision
@@ -90,7 +90,7 @@ impl StartInquiry {
     /// Whether a host that is absent from one of the domU's own resources has answered earlier in
     /// this command. Its answer about the domU tells why it is absent.
     fn has_absent_host_answered(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
-        let resources = resources_of(&planned.disks).into_iter();
+        let resources = own_resources_of(&planned.disks).into_iter();
         let mut absent = resources.flat_map(|name| host_state.drbd.absent_links(name));
         let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
         absent.any(|link| link.hosts.iter().any(has_answered))

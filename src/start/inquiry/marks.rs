@@ -7,7 +7,7 @@
 use super::{StartInquiry, log_error};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::events::PlacementWrite;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, own_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;
@@ -73,7 +73,7 @@ pub(super) fn save_trusted_mark(
 
 /// Whether no host uses the resource.
 fn is_unused(host_state: &HostState, name: &ResourceName) -> bool {
-    let resource = host_state.drbd.replica_without_options(name);
+    let resource = host_state.drbd.resource_without_options(name);
     resource
         .as_ref()
         .is_some_and(ResourceSnapshot::is_secondary_everywhere)
@@ -83,7 +83,7 @@ fn is_unused(host_state: &HostState, name: &ResourceName) -> bool {
 fn has_other_unused_resource(host_state: &HostState, planned: &[&PlannedStart]) -> bool {
     let planned_resources: Vec<_> = planned
         .iter()
-        .flat_map(|start| resources_of(&start.disks))
+        .flat_map(|start| own_resources_of(&start.disks))
         .collect();
     let replicas = host_state.drbd.replicas.iter();
     replicas

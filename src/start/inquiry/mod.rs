@@ -191,7 +191,7 @@ impl StartInquiry {
 fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
     for name in shared_resources_of(&planned.disks) {
-        let Some(resource) = host_state.drbd.replica_without_options(name) else {
+        let Some(resource) = host_state.drbd.resource_without_options(name) else {
             continue;
         };
         for link in resource.links() {

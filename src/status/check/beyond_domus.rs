@@ -44,7 +44,7 @@ fn stray_replicas(
     if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
         return Ok(Vec::new());
     }
-    let status = LocalStatus::of(context, host_state, &[])?;
+    let status = LocalStatus::from_host_state(context, host_state, &[])?;
     let mut found = Vec::new();
     // The replicas that belong to no domU that `status` would list here.
     for problem in status.stray_replica_problems(context.system) {

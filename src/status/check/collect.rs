@@ -114,10 +114,10 @@ fn inventory_here(
     let scope = InventoryScope {
         // No resources are named, because this host finds them itself.
         domus: names.iter().map(|name| (name.clone(), vec![])).collect(),
-        health: true,
+        includes_health: true,
     };
     let asking_peer = None;
-    Ok(own_inventory::of(
+    Ok(own_inventory::from_host_state(
         context,
         host_state.clone(),
         &scope,

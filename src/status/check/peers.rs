@@ -109,7 +109,7 @@ fn request_scopes(here: &Inventory) -> Vec<InventoryScope> {
     }
     let scope = |domus| InventoryScope {
         domus,
-        health: true,
+        includes_health: true,
     };
     parts.into_iter().map(scope).collect()
 }

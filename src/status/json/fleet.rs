@@ -108,7 +108,7 @@ pub(in crate::status) fn print_fleet(
             running: 0,
             read_errors: &[],
             problems: &[],
-            orphans: missing.orphans(host),
+            orphans: missing.orphans_to_start(host),
             maintenance: None,
             dead_hosts: Vec::new(),
         });
@@ -146,7 +146,7 @@ fn answering_host(inventory: &Inventory) -> HostJson<'_> {
 fn fleet_state_and_host<'a>(domu: &'a Domu<'a>) -> (&'static str, Option<&'a HostName>) {
     let location = &domu.location;
     match location {
-        Location::On(host, domain) => (domain.state.describe(), Some(*host)),
+        Location::On(host, domain) => (domain.state.in_english(), Some(*host)),
         Location::RunningTwice(_) => ("twice", None),
         Location::OnlyLeftoverDomain(host) => ("left over", Some(*host)),
         // "unseen": there is a sign of where it is, but no answer from that host.
@@ -169,7 +169,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
             host: on_host.host,
             name: &found.domain.name,
             id: found.domain.id,
-            state: found.domain.state.describe(),
+            state: found.domain.state.in_english(),
         }));
     }
     let resources = domu
@@ -218,7 +218,7 @@ fn missing_host_note(domu: &Domu<'_>) -> Option<Note> {
         let what = msg!("its tiebreaker {} is unreachable", host);
         return Some(Note::new(what, failover()));
     }
-    if domu.is_shown_by_drbd() {
+    if domu.is_shown_running_by_drbd() {
         return Some(Note::new(msg!("running on {}, as DRBD shows", host), None));
     }
     Some(match domu.answer_status(host) {

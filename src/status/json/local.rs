@@ -149,7 +149,7 @@ fn local_state_and_host<'a>(
 ) -> (String, Option<&'a HostName>) {
     let here = domu.here();
     match (&domu.location, here.state_entry) {
-        (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
+        (Location::On(host, domain), _) => (domain.state.in_english().to_string(), Some(*host)),
         // No domain shows where it is, and it is on its way: the word is that of the state file.
         (_, Some(entry)) if entry.state.is_in_flight() => (entry.state.to_string(), None),
         // It has migrated from here to a host that was not asked.

@@ -30,7 +30,7 @@ pub(super) fn failover_commands(fleet: &Fleet, dead: &HostName, orphans: &Orphan
     }
     let may_all_lack_writes = startable
         .iter()
-        .all(|(orphan, _)| orphan.stale_disk_state.is_some());
+        .all(|(orphan, _)| orphan.maybe_old_disk_state.is_some());
     if may_all_lack_writes {
         return commands_that_accept_lost_writes(dead, orphans, &startable);
     }

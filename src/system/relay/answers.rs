@@ -3,7 +3,7 @@
 
 use super::Gate;
 use crate::core::wire::receipts::{BYTES_PER_RECEIPT, RECEIPT};
-use crate::system::real::now;
+use crate::system::real::steady_now;
 use crate::system::signals::is_readable;
 use crate::system::{Flow, StreamStage};
 use std::fs::File;
@@ -117,10 +117,10 @@ impl Answers {
     /// Copies the answers that are still in the pipe when xl has ended, at most for `limit`. The
     /// monitor process that xl leaves behind has other outputs, so it does not keep the pipe open.
     pub(super) fn copy_last(&mut self, limit: Duration) {
-        let until = now() + limit;
+        let until = steady_now() + limit;
         while let Some(from) = &self.from_xl
-            && now() < until
-            && is_readable(iter::once(from.as_fd()), until.duration_since(now())) == Ok(true)
+            && steady_now() < until
+            && is_readable(iter::once(from.as_fd()), until.duration_since(steady_now())) == Ok(true)
         {
             // An xl that has ended is not ready, whatever it has said, so this gate always stops.
             self.copy(&mut |_| Flow::Stop);

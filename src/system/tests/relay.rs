@@ -1,6 +1,6 @@
 //! A receiving program between two pipes.
 
-use crate::system::relay::relay_between;
+use crate::system::relay::relay_plain_stream;
 use crate::system::tests::*;
 use crate::system::{ExitStatus, Input, StreamStage};
 use std::fs::File;
@@ -88,7 +88,7 @@ fn everything_goes_over_and_it_waits_twice() {
     });
     let mut halts = Vec::new();
     let heard = || fs::read_to_string(root.path().join("heard")).unwrap_or_default();
-    let ended = relay_between(&real, &call, ours, back, &mut |halt| {
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |halt| {
         halts.push((halt, heard()));
         Flow::Continue
     });
@@ -118,7 +118,7 @@ fn what_is_stopped_when_complete_never_gets_its_last_byte() {
         sender.to.write_all(&stream[1000..]).unwrap();
         sender
     });
-    let ended = relay_between(&real, &call, ours, back, &mut |halt| {
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |halt| {
         assert_eq!(halt, StreamStage::MemoryComplete);
         Flow::Stop
     });
@@ -138,7 +138,7 @@ fn a_sender_that_goes_silent_is_given_up() {
     let stream = stream();
     let call = in_its_place(&root, receiver(stream.len()));
     sender.to.write_all(&stream[..1000]).unwrap();
-    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::Continue);
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |_| Flow::Continue);
     assert_eq!(ended.unwrap().status, ExitStatus::Exit(1));
     let heard = fs::read_to_string(root.path().join("heard")).unwrap();
     assert_eq!(heard, "stream 1000\n");
@@ -156,7 +156,7 @@ fn a_sender_that_waits_for_xl_is_not_given_up() {
     let mut call = in_its_place(&root, receiver(stream.len()));
     call.args[1].insert_str(0, "sleep 0.4; ");
     let input = File::open(path).unwrap();
-    relay_between(&real, &call, input, back, &mut |_| Flow::Continue).unwrap();
+    relay_plain_stream(&real, &call, input, back, &mut |_| Flow::Continue).unwrap();
     let heard = fs::read_to_string(root.path().join("heard")).unwrap();
     assert!(heard.starts_with(&format!("stream {}\n", stream.len())));
 }
@@ -172,7 +172,7 @@ fn a_permission_that_never_came_was_never_asked_about() {
         sender.hears(b"banner\nready");
     });
     let mut halts = Vec::new();
-    let ended = relay_between(&real, &call, ours, back, &mut |halt| {
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |halt| {
         halts.push(halt);
         Flow::Continue
     });
@@ -196,7 +196,7 @@ fn what_is_stopped_when_ready_is_never_heard_and_reads_an_end_of_file() {
         sender.to.write_all(&stream).unwrap();
         sender
     });
-    let ended = relay_between(&real, &call, ours, back, &mut |halt| {
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |halt| {
         if halt == StreamStage::ReceiverReady {
             Flow::Stop
         } else {
@@ -221,7 +221,7 @@ fn when_the_sender_is_gone_the_receiver_reads_an_end_of_file_and_can_still_write
     let call = in_its_place(&root, receiver(stream.len()));
     sender.hears_nothing_more();
     let player = thread::spawn(move || sender.to.write_all(&stream).unwrap());
-    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::Continue);
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |_| Flow::Continue);
     player.join().unwrap();
     assert_eq!(
         ended.unwrap().status,
@@ -252,7 +252,7 @@ fn a_stream_of_another_form_waits_once_and_passes() {
         sender.to.write_all(b"GO").unwrap();
     });
     let mut halts = Vec::new();
-    let ended = relay_between(&real, &call, ours, back, &mut |halt| {
+    let ended = relay_plain_stream(&real, &call, ours, back, &mut |halt| {
         halts.push(halt);
         Flow::Continue
     });

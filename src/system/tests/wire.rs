@@ -6,10 +6,12 @@ use crate::core::wire::WireTotals;
 use crate::core::wire::frames::{self, FrameEncoder, Packing};
 use crate::core::wire::options::WireOptions;
 use crate::core::wire::pace::MAX_IN_FLIGHT;
-use crate::system::relay::relay_frames_between;
+use crate::system::relay::relay_framed_stream;
 use crate::system::tests::*;
 use crate::system::wire::sender::{XlPipes, send_between};
-use crate::system::{ExitStatus, Input, Output, StreamFollower, StreamStage, limit_of_silence};
+use crate::system::{
+    ExitStatus, Input, Output, StreamFollower, StreamStage, silence_limit_in_force,
+};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use rustix::fs::{CWD, Mode, mkfifoat};
@@ -116,7 +118,7 @@ fn migrate(
             let input = File::open(root.join("there")).unwrap();
             let answers = File::create(root.join("back")).unwrap();
             let mut stages = Vec::new();
-            let ended = relay_frames_between(real, receiver, input, answers, &mut |stage| {
+            let ended = relay_framed_stream(real, receiver, input, answers, &mut |stage| {
                 stages.push(stage);
                 Flow::Continue
             });
@@ -223,7 +225,7 @@ fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
         source.write_all(wire).unwrap();
         drop(source);
         let call = receiver(root.path(), sent.len());
-        let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {
+        let ended = relay_framed_stream(&real, &call, input, answers, &mut |stage| {
             panic!("it has come to {stage:?}")
         });
         let ended = ended.unwrap();
@@ -259,7 +261,11 @@ fn a_target_that_waits_for_its_turn_is_not_flooded_with_empty_pages() {
         }
         fs::write(root.path().join("turn"), "").unwrap();
         let turn = Some(Duration::MAX);
-        assert_eq!(limit_of_silence(None, turn, taken as u64), turn, "{taken}");
+        assert_eq!(
+            silence_limit_in_force(None, turn, taken as u64),
+            turn,
+            "{taken}"
+        );
         rustix::io::ioctl_fionbio(&xl.stream, false).unwrap();
         xl.stream.write_all(&sent[taken..]).unwrap();
     });
@@ -391,7 +397,7 @@ fn the_target_unpacks_a_batch_while_its_xl_maps_the_last() {
     // The first pipe holds frames that are not unpacked yet.
     let least = batches[0].len() + 4 * frames::MAX_FRAME_CONTENT;
     let taken = thread::scope(|scope| {
-        scope.spawn(|| relay_frames_between(&real, &call, input, answers, &mut |_| Flow::Continue));
+        scope.spawn(|| relay_framed_stream(&real, &call, input, answers, &mut |_| Flow::Continue));
         let taken = taken_by(&real, &mut source, &wire, least);
         fs::write(root.path().join("mapped"), "").unwrap();
         taken
@@ -463,7 +469,7 @@ fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     source.write_all(&first).unwrap();
     real.signals.simulate_sigterm();
     let call = receiver(root.path(), sent.len());
-    let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {
+    let ended = relay_framed_stream(&real, &call, input, answers, &mut |stage| {
         panic!("it has come to {stage:?}")
     });
     let ended = ended.unwrap();

@@ -158,7 +158,7 @@ impl Reporter {
     ///
     /// The caller lets the queue run empty in the last batch of a round, and always if there are no
     /// receipts. So whenever this emits an event, all up to `position` has gone to ssh.
-    pub(super) fn on_sent(&mut self, stream: &StreamParser, position: u64) -> Flow {
+    pub(super) fn on_queued(&mut self, stream: &StreamParser, position: u64) -> Flow {
         if let Some(last_confirmed) = self.self_confirmed
             && position >= last_confirmed + BYTES_PER_RECEIPT
         {
@@ -299,7 +299,7 @@ mod tests {
             },
         };
         let (mut reporter, mut listener) = connect(follower, false).unwrap();
-        reporter.on_sent(&StreamParser::default(), BYTES_PER_RECEIPT);
+        reporter.on_queued(&StreamParser::default(), BYTES_PER_RECEIPT);
         assert_eq!(listener.follow(0), Flow::Stop);
     }
 }

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// What the sending thread is told about each piece.
 #[derive(Clone, Copy)]
-pub(super) struct StreamPosition {
+pub(super) struct PieceLabel {
     /// The round in which the piece ends.
     pub round: CopyRound,
     /// The piece has the last byte of the memory stream.
@@ -32,7 +32,7 @@ pub(super) struct StreamPosition {
 pub(super) struct StreamReader {
     /// The output of xl.
     pub from: File,
-    pub queue: QueueInlet<StreamPosition>,
+    pub queue: QueueInlet<PieceLabel>,
     /// How many bytes may wait in the queue. The sending thread updates it from the receipts, see
     /// [`pace::read_ahead`].
     pub read_ahead: Arc<AtomicUsize>,
@@ -59,7 +59,7 @@ impl StreamReader {
             // The parser stops early only at a mark: the end of the stream, or an unknown format.
             // Nothing is left to parse after either, and the piece is passed on whole.
             let (_bytes_before_mark, mark) = parser.feed(piece.content());
-            let label = StreamPosition {
+            let label = PieceLabel {
                 round: parser.round(),
                 is_end: mark == Some(StreamMark::Complete),
             };
@@ -75,7 +75,7 @@ impl StreamReader {
                 return;
             }
             // This can hold back the end of a round, by delaying the next read.
-            if self.reporter.on_sent(&parser, total_bytes) == Flow::Stop {
+            if self.reporter.on_queued(&parser, total_bytes) == Flow::Stop {
                 return;
             }
         }

@@ -19,11 +19,11 @@ use std::os::fd::AsFd;
 
 /// The size in frames of a pipe whose content the receipts do not account for. It is small, because
 /// what waits there when the domU is suspended adds to its pause.
-const FEW_FRAMES: usize = 2;
+const SMALL_PIPE_FRAMES: usize = 2;
 
 /// The size in frames of any other pipe. It is larger, so that the link stays busy while this
 /// program gets no processor for a moment.
-const MORE_FRAMES: usize = 4;
+const LARGE_PIPE_FRAMES: usize = 4;
 
 /// Makes room for so many frames. A failure is ignored, because a smaller pipe works too.
 fn resize_pipe(pipe: impl AsFd, frames: usize) {

@@ -10,7 +10,7 @@
 use crate::core::wire::frames::{BadFrame, FrameDecoder};
 use crate::core::wire::pace::MAX_QUEUED_BYTES;
 use crate::system::wire::queue::{QueueInlet, queue};
-use crate::system::wire::{MORE_FRAMES, resize_pipe};
+use crate::system::wire::{LARGE_PIPE_FRAMES, resize_pipe};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::OwnedFd;
@@ -31,8 +31,8 @@ const UNPACKED_AHEAD: usize = MAX_QUEUED_BYTES - 1024 * 1024;
 /// The threads are not waited for: they may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
     let (plain_reader, mut plain_writer) = io::pipe()?;
-    resize_pipe(&frames, MORE_FRAMES);
-    resize_pipe(&plain_writer, MORE_FRAMES);
+    resize_pipe(&frames, LARGE_PIPE_FRAMES);
+    resize_pipe(&plain_writer, LARGE_PIPE_FRAMES);
     let (mut inlet, outlet) = queue();
     let (bad_frame_sender, bad_frame_receiver) = channel();
     thread::Builder::new()

@@ -32,7 +32,7 @@ use crate::system::wire::events;
 use crate::system::wire::intake::StreamReader;
 use crate::system::wire::queue::queue;
 use crate::system::wire::return_path::ReturnPath;
-use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, resize_pipe};
+use crate::system::wire::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
 use crate::system::{Call, CallError, Output, StreamFollower};
 use crate::system::{process, transport};
 use pieces::{PieceSender, TotalsCounter};
@@ -159,9 +159,9 @@ pub(crate) fn send_between(
 /// suspended adds to its pause, so it may be large only if receipts limit how much waits there.
 fn enlarge_pipe_to_ssh(pipe: &ChildStdin, has_receipts: bool) {
     let size = if has_receipts {
-        MORE_FRAMES
+        LARGE_PIPE_FRAMES
     } else {
-        FEW_FRAMES
+        SMALL_PIPE_FRAMES
     };
     resize_pipe(pipe, size);
 }
@@ -177,5 +177,5 @@ fn enlarge_pipe_from_xl(pipe: &File, options: &WireOptions, holds_round_ends: bo
     if holds_round_ends {
         return;
     }
-    resize_pipe(pipe, FEW_FRAMES);
+    resize_pipe(pipe, SMALL_PIPE_FRAMES);
 }

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::Duration;
-use xen_drbd::system::{Call, Flow, ProgramEvent, SilenceLimitAfterLine, limit_of_silence};
+use xen_drbd::system::{Call, Flow, ProgramEvent, SilenceLimitAfterLine, silence_limit_in_force};
 
 /// Passes the events of a running program to the code that watches it, and applies the limits.
 pub(crate) struct Watcher<'w> {
@@ -101,7 +101,7 @@ impl Watching for Watcher<'_> {
         let over = |limit: Option<Duration>, since: Millis| {
             limit.is_some_and(|l| now - since >= l.as_millis() as Millis)
         };
-        let quiet = limit_of_silence(
+        let quiet = silence_limit_in_force(
             self.quiet_limit.get(),
             self.turn_limit,
             self.sent_bytes.get(),

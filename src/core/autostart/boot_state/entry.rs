@@ -54,16 +54,18 @@ impl DecisionEntry {
         };
         let has_lasted = |seconds: u64| self.unchanged_seconds >= seconds;
         match decision {
-            Decision::Wait(_) | Decision::Claim(_) => false,
+            Decision::Wait(_) | Decision::MayStart(_) => false,
             Decision::Fault(_) | Decision::Exists(_) => true,
-            Decision::Ignored(reason) if reason.is_stopped_on_purpose => true,
+            Decision::LeftAlone(reason) if reason.is_stopped_on_purpose => true,
             Decision::Migrated(reason) if reason.is_healthy => true,
             // A peer is Primary, and this host is not.
-            Decision::Ignored(reason) if reason.is_healthy => {
+            Decision::LeftAlone(reason) if reason.is_healthy => {
                 has_lasted(PEER_PRIMARY_SETTLE_SECONDS)
             }
             // The domU is left to another host, and is not known to run well there.
-            Decision::Ignored(_) | Decision::Migrated(_) => has_lasted(WATCH_UNCLEAR_DOMU_SECONDS),
+            Decision::LeftAlone(_) | Decision::Migrated(_) => {
+                has_lasted(WATCH_UNCLEAR_DOMU_SECONDS)
+            }
         }
     }
 }

@@ -93,7 +93,7 @@ impl StartOutcome {
         match self {
             _ if self.is_healthy() => Severity::Ok,
             StartOutcome::RolledBack(_)
-            | StartOutcome::Decided(Decision::Claim(_) | Decision::Wait(_)) => Severity::Warning,
+            | StartOutcome::Decided(Decision::MayStart(_) | Decision::Wait(_)) => Severity::Warning,
             _ => Severity::Critical,
         }
     }
@@ -112,12 +112,12 @@ impl StartOutcome {
         };
         match decision {
             Decision::Fault(_) => msg!("config error"),
-            Decision::Claim(_) | Decision::Wait(_) => msg!("waiting"),
+            Decision::MayStart(_) | Decision::Wait(_) => msg!("waiting"),
             _ if !self.is_healthy() => msg!("not running"),
             Decision::Exists(_) => msg!("running"),
             Decision::Migrated(_) => msg!("away"),
-            Decision::Ignored(reason) if reason.is_stopped_on_purpose => msg!("off"),
-            Decision::Ignored(_) => msg!("running on peer"),
+            Decision::LeftAlone(reason) if reason.is_stopped_on_purpose => msg!("off"),
+            Decision::LeftAlone(_) => msg!("running on peer"),
         }
     }
 
@@ -129,7 +129,7 @@ impl StartOutcome {
             StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy => {
                 msg!("already running")
             }
-            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
+            StartOutcome::Decided(Decision::LeftAlone(reason)) if reason.is_healthy => {
                 msg!("not started: {}", evidence)
             }
             // This evidence is only a place, so the text is "away on beta".

@@ -37,12 +37,12 @@ pub(crate) fn guard_connect_advice(
 }
 
 /// The command that connects one peer.
-pub(crate) fn command(config: &ResourceConfig, peer: &Peer) -> String {
+pub(crate) fn command_for_peer(config: &ResourceConfig, peer: &Peer) -> String {
     format!("drbdadm connect {}", config.connect_operand(peer))
 }
 
 /// The commands that connect these links, as one line.
-pub(crate) fn commands<'a>(
+pub(crate) fn commands_for_links<'a>(
     name: &ResourceName,
     config: Option<&ResourceConfig>,
     links: impl IntoIterator<Item = &'a DrbdLink<'a>>,
@@ -50,7 +50,7 @@ pub(crate) fn commands<'a>(
     let mut commands = Vec::new();
     for peer in links.into_iter().filter_map(|link| link.peer) {
         commands.push(match config {
-            Some(config) => command(config, peer),
+            Some(config) => command_for_peer(config, peer),
             None if peer.is_named() => format!("drbdadm connect {name}:{}", peer.name),
             None => format!("drbdadm connect {name}"),
         });

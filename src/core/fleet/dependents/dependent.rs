@@ -37,11 +37,11 @@ pub(crate) enum Certainty {
     /// It turns on a host with a disk that could not be inspected. Either a third host could stand
     /// in, but there is no key to ask whether it stays up. Or a host is up, and it is unknown
     /// whether the domU runs there.
-    IfUnaskedHostGoes,
+    HostNotInspected,
     /// A tiebreaker could stand in, but there is no key to ask whether it stays up.
-    IfUnaskedTiebreakerGoes,
+    TiebreakerNotInspected,
     /// The domU may run on a host of which nothing shows that it is up.
-    IfSilentHostIsUp,
+    HostMayBeDown,
 }
 
 /// Why a third host cannot stand in for this one.
@@ -60,11 +60,11 @@ impl Dependent {
     /// Whether the dependency is certain enough that this host must stay up for it.
     pub(crate) fn keeps_host_up(&self) -> bool {
         match self.certainty {
-            Certainty::Certain | Certainty::IfUnaskedHostGoes => true,
+            Certainty::Certain | Certainty::HostNotInspected => true,
             // A tiebreaker need not be a Dom0, so it is normal that it cannot be asked.
-            Certainty::IfUnaskedTiebreakerGoes => false,
+            Certainty::TiebreakerNotInspected => false,
             // The domU's host may be dead.
-            Certainty::IfSilentHostIsUp => false,
+            Certainty::HostMayBeDown => false,
         }
     }
 

@@ -28,9 +28,9 @@ impl RemoteUse<'_> {
         let mut with_tiebreakers = thirds.staying.clone();
         with_tiebreakers.extend(thirds.without_key.iter().filter(|link| link.is_diskless));
         if let Some(need) = self.need_despite(&with_tiebreakers) {
-            return Some((need, Certainty::IfUnaskedHostGoes));
+            return Some((need, Certainty::HostNotInspected));
         }
-        Some((need_at_worst, Certainty::IfUnaskedTiebreakerGoes))
+        Some((need_at_worst, Certainty::TiebreakerNotInspected))
     }
 
     /// Why the host that uses the resource still needs this one, if these third hosts stay up.

@@ -43,12 +43,12 @@ impl<'a> Domu<'a> {
         on.disks
             .iter()
             .filter(|disk| (is_sent_away && !disk.is_shared()) || on.runs_on_secondary(disk))
-            .find_map(|disk| self.link_to_hidden_primary(disk))
+            .find_map(|disk| self.link_to_unseen_primary_of(disk))
             .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
 
     /// The link to an unseen host that is Primary for this disk.
-    pub(in crate::core::fleet) fn link_to_hidden_primary<'d>(
+    pub(in crate::core::fleet) fn link_to_unseen_primary_of<'d>(
         &self,
         disk: &'d DiskOnHost<'a>,
     ) -> Option<&'d DrbdLink<'a>> {
@@ -138,7 +138,7 @@ pub(crate) fn running_twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
     let problem = here
         .disks
         .iter()
-        .find_map(|disk| domu.split_brain_suspect(here, disk))?;
+        .find_map(|disk| domu.may_run_twice_problem(here, disk))?;
     Some(domu.problem_on(here, problem).note(here.host))
 }
 

@@ -171,7 +171,7 @@ impl<'a> Domu<'a> {
     pub(super) fn replace_stopped_if_on_old_data(&self, found: &mut [DomuProblem]) {
         for each in found {
             if each.problem == Problem::Stopped
-                && let Some(old) = self.abandoned_data()
+                && let Some(old) = self.old_data()
             {
                 each.problem = Problem::StoppedOnOldData(old.clone());
             }
@@ -180,7 +180,7 @@ impl<'a> Domu<'a> {
 
     /// The record of the old data that a disk of the domU holds, if one does. That is the data
     /// which a host had when it was declared dead, and which the failover has left behind.
-    pub(crate) fn abandoned_data(&self) -> Option<&'a AbandonedData> {
+    pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
         let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         snapshots.find_map(|snapshot| snapshot.old_data.first())
     }

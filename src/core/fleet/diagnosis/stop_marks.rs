@@ -16,7 +16,9 @@ impl Domu<'_> {
         for on in &self.hosts {
             if let Some(why) = on.stop_mark_error {
                 let repeat_on = self.host_to_stop_or_start_on().clone();
-                found.push(self.problem_on(on, Problem::DamagedMark(why.to_string(), repeat_on)));
+                found.push(
+                    self.problem_on(on, Problem::DamagedStopMark(why.to_string(), repeat_on)),
+                );
             }
         }
         for on in self.hosts_with_stale_stop_mark() {

@@ -48,7 +48,7 @@ impl<'a> Domu<'a> {
         }
         // The other Primary is reported here only if it is an unseen host. One that has answered
         // gets a problem of its own: a second domain, or a Primary without a domU.
-        let link = self.link_to_hidden_primary(disk)?;
+        let link = self.link_to_unseen_primary_of(disk)?;
         let fix = PrimaryFix::Inspect(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))
     }

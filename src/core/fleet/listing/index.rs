@@ -51,7 +51,7 @@ impl<'a> InventoryIndex<'a> {
             }
         }
         let mut unnamed_peer_hosts: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
-        for (resource, host) in &inventory.peers_with_unknown_role {
+        for (resource, host) in &inventory.peers_not_shown_by_kernel {
             let host = host.as_ref().and_then(|host| host.parse().ok());
             unnamed_peer_hosts.entry(resource).or_default().push(host);
         }
@@ -202,7 +202,7 @@ impl<'a> InventoryIndex<'a> {
             .map(Vec::as_slice);
         // A disk that comes from a snapshot may have its guests already.
         disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
-        disk.is_ahead_of_absent_peers = inventory.consistent_but_newest.contains(name);
+        disk.is_consistent_but_newest = inventory.consistent_but_newest.contains(name);
         for dead in &inventory.dead_hosts {
             if dead.disks.contains_key(name) {
                 disk.dead_hosts.push(&dead.host);

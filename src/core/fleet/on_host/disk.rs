@@ -31,7 +31,7 @@ pub struct DiskOnHost<'a> {
     pub sharing: DiskSharing,
     /// The resource is StandAlone only towards third hosts that a migration in flight has
     /// disconnected.
-    pub is_disconnected_for_move: bool,
+    pub is_disconnected_for_migration: bool,
     /// If the resource is shared and not connected: all domUs that run on it here. The advice for a
     /// split brain has to spare them all.
     pub guests_while_disconnected: Option<&'a [DomuName]>,
@@ -45,7 +45,7 @@ pub struct DiskOnHost<'a> {
     /// The hosts that count as dead for it, by the declarations in this host's inventory.
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
-    pub is_ahead_of_absent_peers: bool,
+    pub is_consistent_but_newest: bool,
 }
 
 impl<'a> DiskOnHost<'a> {
@@ -57,8 +57,8 @@ impl<'a> DiskOnHost<'a> {
             used_by: None,
             resync_stalled_since: None,
             dead_hosts: Vec::new(),
-            is_ahead_of_absent_peers: false,
-            is_disconnected_for_move: false,
+            is_consistent_but_newest: false,
+            is_disconnected_for_migration: false,
             sharing: DiskSharing::Exclusive,
             guests_while_disconnected: None,
             configured,

@@ -68,13 +68,13 @@ impl<'a> DomuOnHost<'a> {
 
     /// Marks the disks that a migration in flight has disconnected from third hosts. No migration
     /// begins beside a third host that is StandAlone, so only the migration can have caused it.
-    pub(in crate::core::fleet) fn mark_disconnected_for_move(&mut self) {
+    pub(in crate::core::fleet) fn mark_disconnected_for_migration(&mut self) {
         let Some(entry) = self.state_entry.filter(|entry| entry.state.is_in_flight()) else {
             return;
         };
         for disk in &mut self.disks {
             let is_changed_by_migration = entry.resources_to_restore.contains(disk.name());
-            disk.is_disconnected_for_move =
+            disk.is_disconnected_for_migration =
                 is_changed_by_migration && is_standalone_only_to_thirds(disk, &entry.host);
         }
     }

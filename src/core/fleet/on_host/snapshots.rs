@@ -11,7 +11,7 @@ impl DomuSnapshot {
     /// holds to migrate, recover or start it. The other is that of the receiver, which waits for
     /// the domU's memory on the target of a live migration.
     pub fn lock_holder(&self) -> Option<&LockHolder> {
-        self.locked_by
+        self.domu_lock_holder
             .as_ref()
             .or(self.receive_lock_holder.as_ref())
     }
@@ -25,7 +25,7 @@ impl DomuSnapshot {
                 .all_replicas()
                 .any(|resource| resource.is_cut_off_from(&entry.host))
         {
-            return self.locked_by.as_ref();
+            return self.domu_lock_holder.as_ref();
         }
         self.lock_holder()
     }

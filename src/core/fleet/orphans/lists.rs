@@ -59,9 +59,9 @@ impl Domu<'_> {
         select(SelectionFacts {
             domu: &self.name,
             resources: &resources,
-            own_resources: &exclusive_resources,
+            exclusive_resources: &exclusive_resources,
             lists: &inventory.received_lists,
-            absent_hosts: &unseen_hosts,
+            unseen_hosts: &unseen_hosts,
         })
     }
 

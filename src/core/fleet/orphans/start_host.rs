@@ -20,19 +20,19 @@ pub struct Orphan {
     /// UpToDate here means that the disk seems to be the newest, but is StandAlone, so that another
     /// host may have gone on without it.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
-    pub stale_disk_state: Option<Disk>,
+    pub maybe_old_disk_state: Option<Disk>,
 }
 
 impl Orphan {
     /// Whether the domU can start on this host, with the newest data. Then `failover ALL` there
     /// starts it.
     pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_none()
+        self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_none()
     }
 
     /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_some()
+        self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_some()
     }
 
     /// The case of [`Self::may_be_old_on`] in which the data may just as well be the newest. A disk
@@ -41,7 +41,7 @@ impl Orphan {
     pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host)
             && matches!(
-                self.stale_disk_state,
+                self.maybe_old_disk_state,
                 Some(Disk::Consistent | Disk::UpToDate)
             )
     }
@@ -67,7 +67,7 @@ impl Domu<'_> {
         Orphan {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
-            stale_disk_state: best.and_then(first_state_if_maybe_old),
+            maybe_old_disk_state: best.and_then(first_state_if_maybe_old),
         }
     }
 
@@ -109,8 +109,8 @@ fn first_state_if_maybe_old(on_host: &DomuOnHost<'_>) -> Option<Disk> {
 /// The state of the disk if its data may be old. `None`: it has the newest data.
 fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
     // A Consistent disk counts as UpToDate if no absent host has newer data.
-    if disk.replica.is_up_to_date() || disk.is_ahead_of_absent_peers {
-        return disk.may_have_stale_data().then_some(Disk::UpToDate);
+    if disk.replica.is_up_to_date() || disk.is_consistent_but_newest {
+        return disk.is_suspect_as_standalone().then_some(Disk::UpToDate);
     }
     let volumes = &disk.replica.volumes;
     let stale_volume = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
@@ -125,10 +125,10 @@ impl DiskOnHost<'_> {
     /// * It is shared. [`DomuOnHost::can_start`] rules that out altogether while it is StandAlone.
     /// * It is Primary, so this host is the one that has gone on.
     /// * A migration in flight has disconnected it, and only from third hosts.
-    pub(crate) fn may_have_stale_data(&self) -> bool {
+    pub(crate) fn is_suspect_as_standalone(&self) -> bool {
         !self.is_shared()
             && !self.is_primary()
             && self.replica.is_standalone()
-            && !self.is_disconnected_for_move
+            && !self.is_disconnected_for_migration
     }
 }

@@ -78,7 +78,7 @@ impl RehearsedGuest<'_, '_> {
         // With a `floating` resource, drbd.conf does not say that the lost peer is the dead host.
         // `failover ALL` then does not start the domU, but advises a failover of it by name. That
         // counts as a start.
-        let is_advised = orphan.may_be_orphan_of(dead)
+        let is_advised = orphan.may_be_orphan_of_floating_peer(dead)
             && survivor.can_start()
             && survivor
                 .disks
@@ -124,7 +124,7 @@ impl RehearsedGuest<'_, '_> {
         // purpose.
         let mut stopped_at_home = plan.stopped_at_home.iter();
         if stopped_at_home.any(|stopped| stopped.is_ready_on(host)) {
-            return SurvivorOutcome::Fails(FailoverObstacle::UnknownAtHome(host.clone()));
+            return SurvivorOutcome::Fails(FailoverObstacle::TakenForStoppedAtHome(host.clone()));
         }
         SurvivorOutcome::LeavesAlone
     }

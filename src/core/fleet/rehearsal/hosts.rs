@@ -71,7 +71,7 @@ impl<'a> RehearsedHosts<'a> {
         }];
         for inventory in survivors {
             answers.push(HostAnswer {
-                host: self.fleet.address_of(&inventory.host).clone(),
+                host: self.fleet.contact_name_of(&inventory.host).clone(),
                 answer: Ok(inventory),
             });
         }

@@ -46,6 +46,6 @@ fn check_domu(
 fn is_partner(resource: &ResourceSnapshot, peer: &Peer, partners: &[HostName]) -> bool {
     partners
         .iter()
-        .filter_map(|partner| resource.configured.peer_on_or_only_peer(partner))
+        .filter_map(|partner| resource.configured.only_peer_or_peer_on(partner))
         .any(|configured| configured.matches_kernel_peer(peer))
 }

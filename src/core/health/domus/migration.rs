@@ -28,7 +28,7 @@ pub(super) fn objections(
     let ignored: &[Check] = &[];
     let mut objections = precheck::objections(source, target.as_ref(), migration, ignored);
     if let Some(target) = &target {
-        precheck::note_if_cold_works(&mut objections, source, target, migration, ignored);
+        precheck::mark_if_cold_works(&mut objections, source, target, migration, ignored);
     }
     objections
 }
@@ -88,7 +88,7 @@ pub(super) fn warn_of_bridge_settings(
     target: &DomuSnapshot,
     findings: &mut Vec<Finding>,
 ) {
-    for note in network::warnings(source, target) {
+    for note in network::bridge_warnings(source, target) {
         let finding = Finding::warning(&target.host, "bridges", note);
         if !findings.contains(&finding) {
             findings.push(finding);

@@ -109,7 +109,7 @@ fn check_etc_is_writable(
 /// Reports a drbd.conf that names only other hosts, as it does after the host was renamed.
 fn check_name_in_drbd_conf(host: &HostName, health: &Health, findings: &mut Vec<Finding>) {
     // The list is empty if drbd.conf has any resource for the host.
-    let names = health.other_hosts_in_drbd_conf.join(", ");
+    let names = health.hosts_named_instead.join(", ");
     if !names.is_empty() {
         let what = msg!("drbd.conf does not have this host, only {}", names);
         let advice = Advice::Do(msg!(

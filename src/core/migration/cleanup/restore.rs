@@ -104,7 +104,7 @@ impl Cleanup<'_> {
     /// connect it. After that attempt the entries may lack it, because its options were restored.
     fn is_of_this_migration(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
         let mut entries = self.here.state_entry.iter().chain(&there.state_entry);
-        self.migration.reconnected_resources.contains(name)
+        self.migration.resources_tried_to_connect.contains(name)
             || entries.any(|entry| entry.resources_to_restore.contains(name))
     }
 
@@ -184,7 +184,7 @@ pub(crate) fn resources_with_changed_options(end: &DomuSnapshot) -> Vec<Resource
         return vec![];
     };
     // DRBD 8.3 cannot change the options at run time.
-    if end.major_version == Some(DrbdVersion::V83) {
+    if end.drbd_version == Some(DrbdVersion::V83) {
         return vec![];
     }
     end.resources_where(|resource| {

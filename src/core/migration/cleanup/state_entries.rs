@@ -152,7 +152,7 @@ impl Cleanup<'_> {
         let has_stale_visit =
             there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
         if there.has_migration_in_flight() || (waits_for_peer && has_stale_visit) {
-            self.add_steps([Step::there(Action::CancelIncoming)]);
+            self.add_steps([Step::there(Action::EndArrivalOrVisit)]);
         }
     }
 }

@@ -60,7 +60,7 @@ impl BothHosts<'_> {
             .iter()
             .filter(|resource| !split_brain::is_connected(resource, &there.host))
             .map(|resource| &resource.replica.resource)
-            .filter(|name| arrival::may_use_resource(there, name))
+            .filter(|name| arrival::may_have_disk_on(there, name))
             .filter(|name| is_promoted_early(here, there, name))
             .filter(|name| !self.will_cleanup_connect(name))
             .collect()
@@ -76,7 +76,7 @@ impl BothHosts<'_> {
     fn will_cleanup_connect(&self, name: &ResourceName) -> bool {
         let (here, there) = (self.here, self.there);
         // It is tried only once.
-        if self.migration.reconnected_resources.contains(name) {
+        if self.migration.resources_tried_to_connect.contains(name) {
             return false;
         }
         // It is not tried if DRBD could overwrite changes. The source is demoted before it.

@@ -88,7 +88,7 @@ impl BothHosts<'_> {
         let are_disks_primary = there
             .replicas
             .iter()
-            .filter(|resource| arrival::may_use_resource(there, &resource.replica.resource))
+            .filter(|resource| arrival::may_have_disk_on(there, &resource.replica.resource))
             .all(|resource| resource.replica.role == Role::Primary);
         if !is_last || !is_paused || !are_disks_primary {
             return None;

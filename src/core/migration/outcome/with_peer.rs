@@ -58,7 +58,7 @@ impl BothHosts<'_> {
     /// The outcome while another process is still at work on the domU.
     fn in_progress(&self) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
-        if let Some(holder) = &here.locked_by {
+        if let Some(holder) = &here.domu_lock_holder {
             return Some(still_in_progress(msg!(
                 "{} is locked by {}",
                 here.domu,

@@ -56,7 +56,7 @@ pub(super) fn decide_without_peer(
     has_arrived: bool,
 ) -> Settlement {
     let (domu, on_source) = (&here.domu, DomainsByName::of(here));
-    if let Some(holder) = &here.locked_by {
+    if let Some(holder) = &here.domu_lock_holder {
         return still_in_progress(msg!("{} is locked by {}", domu, holder));
     }
     match (on_source.plain, on_source.sent) {

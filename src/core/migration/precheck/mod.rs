@@ -23,7 +23,7 @@ mod target;
 mod way_back;
 
 pub(crate) use check::{Check, passed_checks};
-pub(crate) use cold::{no_room_for_rollback, note_if_cold_works};
+pub(crate) use cold::{mark_if_cold_works, no_room_for_rollback};
 pub(crate) use guest::cautions;
 pub(crate) use ignore::{checks_to_ignore, ignore_hint, ignored_checks};
 pub(crate) use objection::{
@@ -37,7 +37,7 @@ use crate::core::advice::Advice;
 use crate::core::message::Message;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::snapshot::DomuSnapshot;
-use objection::{fix_that, try_later};
+use objection::{fix_that_and_retry, try_later};
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is
 /// `None`, and the target is only checked as far as DRBD on this host shows it.

@@ -17,7 +17,7 @@ pub struct Objection {
     pub advice: Advice,
     /// The target could not be inspected.
     pub unreachable: bool,
-    /// A cold move to the same host would pass all checks. `note_if_cold_works` sets this
+    /// A cold move to the same host would pass all checks. `mark_if_cold_works` sets this
     /// afterwards, for the callers that advise `--cold`.
     pub can_move_cold: bool,
     /// The domU would run on the target, but its clients could not reach it. The planner of a
@@ -105,6 +105,6 @@ pub(super) fn try_later() -> Advice {
     Advice::Do(msg!("Try again later."))
 }
 
-pub(super) fn fix_that() -> Advice {
+pub(super) fn fix_that_and_retry() -> Advice {
     Advice::Do(msg!("Fix that, then try again."))
 }

@@ -6,7 +6,8 @@ use crate::core::command::OwnCommand;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{
-    Check, Checks, fix_that, recover_if_it_does_not_arrive, target_is_this_host, try_later,
+    Check, Checks, fix_that_and_retry, recover_if_it_does_not_arrive, target_is_this_host,
+    try_later,
 };
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::msg;
@@ -22,7 +23,11 @@ impl Checks<'_> {
         self.check_source_domain();
         self.check_snapshots_are_complete();
         for what in &here.read_errors {
-            self.add_objection(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
+            self.add_objection(
+                Check::Domu,
+                msg!("{}: {}", here.host, what),
+                fix_that_and_retry(),
+            );
         }
     }
 
@@ -40,7 +45,7 @@ impl Checks<'_> {
                 Advice::recover(domu),
             );
         }
-        if let Some(holder) = &here.locked_by {
+        if let Some(holder) = &here.domu_lock_holder {
             let what = msg!("{} is locked by {}", domu, holder);
             self.add_objection(Check::Busy, what, try_later());
         }

@@ -75,7 +75,11 @@ impl<'a> Checks<'a> {
         stack: &DiskStack,
         why: &ExclusiveReason,
     ) {
-        let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
+        let objection = Objection::new(
+            Check::Disks,
+            disk.why_unusable_elsewhere(),
+            own_resource_advice(),
+        );
         let may_be_exported = match self.disk_there(disk) {
             // An LVM pool keeps its state in one host's memory, however the target reaches it.
             _ if *why == ExclusiveReason::LvmPool => false,
@@ -115,7 +119,7 @@ impl<'a> Checks<'a> {
         };
         let details = self.there.and_then(DomuSnapshot::details);
         let exists_there = details.and_then(|details| details.files.get(path));
-        let objection = Objection::new(Check::Disks, disk.why_local(), advice.clone());
+        let objection = Objection::new(Check::Disks, disk.why_unusable_elsewhere(), advice.clone());
         self.objections.push(objection);
         // `--ignore disks` overrules that objection, but must not let a missing disk pass.
         if exists_there == Some(&false) {

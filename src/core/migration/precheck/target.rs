@@ -11,7 +11,8 @@ use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
-    Check, Checks, fix_that, no_config_objection, recover_if_it_does_not_arrive, try_later,
+    Check, Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive,
+    try_later,
 };
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, PROTOCOL, Promoter};
@@ -105,7 +106,7 @@ impl Checks<'_> {
                 msg!("{} is shutting down", there.host),
                 stay_up,
             );
-        } else if there.was_just_emptied && self.migration.empties_source {
+        } else if there.was_just_emptied && self.migration.is_typed_migrate_all {
             // Only a typed `migrate ALL` is refused, which does no harm. For an evacuation at
             // shutdown, such a target is better than none.
             let what = msg!("{} has just been emptied, and may reboot", there.host);
@@ -123,7 +124,11 @@ impl Checks<'_> {
             self.add_objection(Check::Toolstack, what, advice);
         }
         for what in &there.read_errors {
-            self.add_objection(Check::Host, msg!("{}: {}", there.host, what), fix_that());
+            self.add_objection(
+                Check::Host,
+                msg!("{}: {}", there.host, what),
+                fix_that_and_retry(),
+            );
         }
     }
 
@@ -197,7 +202,7 @@ impl Checks<'_> {
             };
             self.add_objection(Check::Interrupted, what, advice);
         }
-        if let Some(holder) = &there.locked_by {
+        if let Some(holder) = &there.domu_lock_holder {
             let what = msg!("{} is locked on {} by {}", domu, to, holder);
             self.add_objection(Check::Busy, what, try_later());
         }

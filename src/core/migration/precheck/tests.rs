@@ -48,10 +48,10 @@ fn each_problem_fails_its_check() {
             t.state_entry = Some(state_entry(MigrationState::Leaving))
         }),
         ("busy", Check::Busy, |h, _| {
-            h.locked_by = Some(LockHolder::running("pid 1"))
+            h.domu_lock_holder = Some(LockHolder::running("pid 1"))
         }),
         ("busy there", Check::Busy, |_, t| {
-            t.locked_by = Some(LockHolder::running("pid 1"))
+            t.domu_lock_holder = Some(LockHolder::running("pid 1"))
         }),
         ("there already", Check::Name, |_, t| {
             t.domains.push(copy(DomainNameKind::Plain, "-b----"))
@@ -184,7 +184,7 @@ fn drbd_must_be_healthy_on_both_hosts() {
 #[test]
 fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
     let (mut here, mut there) = pair();
-    here.major_version = Some(DrbdVersion::V83);
+    here.drbd_version = Some(DrbdVersion::V83);
     assert_eq!(checks(&here, Some(&there)), [Check::DualPrimary]);
     for end in [&mut here, &mut there] {
         end.replicas[0].options = Some(Options {
@@ -220,7 +220,7 @@ fn checks_that_protect_data_cannot_be_ignored() {
 fn a_reverse_that_waits_on_the_target_is_no_problem() {
     let (here, mut there) = pair();
     there.state_entry = Some(state_entry(MigrationState::Returning));
-    there.locked_by = Some(LockHolder::running("pid 1"));
+    there.domu_lock_holder = Some(LockHolder::running("pid 1"));
     assert_eq!(checks(&here, Some(&there)), []);
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn split_between_two(
         without_domain,
         migration,
         is_known_split_brain: migration
-            .is_some_and(|migration| migration.reconnected_resources.contains(name)),
+            .is_some_and(|migration| migration.resources_tried_to_connect.contains(name)),
         connect_refusal: may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err(),
     };
     let what = split.describe();
@@ -397,7 +397,7 @@ fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -
 /// does not help if the target was promoted while the domU still ran on the source. Nor does it
 /// hold with DRBD 8.3, where a migration cannot set the fencing that causes the refusal.
 fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    !is_promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
+    !is_promoted_early(here, there, name) && here.drbd_version != Some(DrbdVersion::V83)
 }
 
 /// Whether `end` has a domain that a migration has left behind, and that has written nothing.

@@ -137,11 +137,7 @@ fn steps_on_loser(
         }
     }
     let keeper_name = name_of_other(resource, keeper);
-    commands.extend(discard_commands(
-        loser.major_version,
-        resource,
-        &keeper_name,
-    ));
+    commands.extend(discard_commands(loser.drbd_version, resource, &keeper_name));
 
     let mut steps = Vec::new();
     for command in commands {

@@ -129,7 +129,7 @@ impl<'a> ReplicaWithThirds<'a> {
             advice.push(adjust.on(self.host));
         } else {
             for third in &self.thirds {
-                let command = connect::command(&self.resource.configured, third);
+                let command = connect::command_for_peer(&self.resource.configured, third);
                 advice.push(Advice::Fix(command).on(self.host));
             }
         }
@@ -188,7 +188,7 @@ impl<'a> ReplicaWithThirds<'a> {
         if !follows_primary || !self.are_policies_safe_for(ConnectIntent::KeepBothSides) {
             return None;
         }
-        let all = connect::commands(name, Some(&resource.configured), &resource.links());
+        let all = connect::commands_for_links(name, Some(&resource.configured), &resource.links());
         let command = format!("drbdadm disconnect {name}; {all}");
         let advice = Advice::If(msg!("that does not help"), command);
         Some(advice_on(self.host.as_str(), advice))

@@ -46,7 +46,7 @@ fn is_home_by_files(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> b
         return has_config_of_home(facts);
     }
     // Without an entry, it belongs here only if this host boots it and no other one lists it.
-    record.starts_at_boot && facts.other_lists == InOtherLists::Absent
+    record.starts_at_boot && facts.other_lists == InOtherLists::Unlisted
 }
 
 /// Whether the config is a sign of a home: it is not a copy that a peer has sent, and no other host

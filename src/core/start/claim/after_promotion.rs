@@ -15,7 +15,7 @@
 //!
 //! `replica` is the resource as the kernel shows it now, and `configured` as drbd.conf has it.
 
-use super::{Proof, proof};
+use super::{Proof, proof_from_drbd};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
@@ -80,7 +80,7 @@ fn is_still_proved(replica: &Replica, configured: &ResourceConfig, original_proo
         // DRBD must give the same proof again, or show that all peers are connected and Secondary
         // by now. The caller never passes `DeadPeers`.
         Proof::AllPeersSecondary | Proof::Quorum | Proof::OutdatedPeers | Proof::DeadPeers => {
-            proof(replica, configured).is_some_and(|current_proof| {
+            proof_from_drbd(replica, configured).is_some_and(|current_proof| {
                 current_proof == Proof::AllPeersSecondary || current_proof == original_proof
             })
         }

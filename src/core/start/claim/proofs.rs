@@ -45,7 +45,7 @@ impl Proof {
 }
 
 /// What DRBD proves about a resource; `None` if another host may use it.
-pub(crate) fn proof(replica: &Replica, configured: &ResourceConfig) -> Option<Proof> {
+pub(crate) fn proof_from_drbd(replica: &Replica, configured: &ResourceConfig) -> Option<Proof> {
     // Without any peer, "no peer is absent" would hold, and prove nothing.
     if replica.peers.is_empty() || !is_fully_shown(replica, configured) {
         return None;

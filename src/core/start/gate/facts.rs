@@ -1,7 +1,7 @@
 //! The input of the gate: what this host shows of a domU, and what the other hosts have answered.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::dead_host::{DeadHost, DeadPeer};
+use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::lock_holder::LockHolder;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -45,7 +45,7 @@ pub struct StartFacts<'a> {
     /// but a domU there may still run. So an admin must allow it.
     pub trust_quorum: bool,
     /// The peers of its disks that an operator has declared dead.
-    pub dead_peers: &'a [DeadPeer],
+    pub dead_peers: &'a [DiskDeclaration],
     /// The failed disks of peers that its guest has outlived here.
     pub outlived_peer_disks: &'a [OutlivedDisk],
 

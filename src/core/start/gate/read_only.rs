@@ -5,12 +5,12 @@
 
 use crate::core::drbd::Role;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{Promoter, resources_of};
+use crate::core::snapshot::{Promoter, own_resources_of};
 use crate::core::start::StartFacts;
 
 /// Whether other guests may use this resource of the domU too.
 pub(super) fn is_open_to_other_guests(facts: &StartFacts<'_>, name: &ResourceName) -> bool {
-    let written = resources_of(facts.disks.iter().filter(|disk| disk.writable));
+    let written = own_resources_of(facts.disks.iter().filter(|disk| disk.writable));
     // Something else must keep the domU from running twice: a resource that it writes to, or the
     // checks for a domU on a shared resource.
     let has_other_guard = !written.is_empty() || facts.is_shared_only();

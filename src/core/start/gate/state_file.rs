@@ -9,7 +9,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::names::{HostName, join};
-use crate::core::snapshot::resources_of;
+use crate::core::snapshot::own_resources_of;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::status_file::{MigrationState, StateEntry};
@@ -60,7 +60,7 @@ fn check_entry_of_cold_move(facts: &StartFacts<'_>) -> Result<(), Decision> {
         let why = msg!("the state file has no migration of {}", facts.domu);
         return Err(Decision::wait(why));
     };
-    let resources = resources_of(facts.disks);
+    let resources = own_resources_of(facts.disks);
     // At this step of a cold move, that field of the entry lists the resources that the guest used.
     let mut missing = entry.resources_to_restore.clone();
     missing.retain(|name| !resources.contains(&name));
@@ -89,7 +89,7 @@ fn has_ended_elsewhere(
             return false;
         }
         replica.role == Role::Secondary
-            && claim::proof(replica, file) == Some(Proof::AllPeersSecondary)
+            && claim::proof_from_drbd(replica, file) == Some(Proof::AllPeersSecondary)
     })
 }
 

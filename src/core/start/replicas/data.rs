@@ -149,7 +149,7 @@ fn check_no_writes_missed(
         let ours = HostReplica {
             host: us,
             replica,
-            file: configured,
+            configured,
         };
         let theirs = HostReplica::of(&there.host, resource_there);
         if let Some(mismatch) = ReplicaMismatch::between(ours, theirs)

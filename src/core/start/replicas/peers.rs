@@ -20,7 +20,7 @@ pub(super) fn proof_by_peers(
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> Result<Proof, Note> {
-    let Some(proof) = claim::proof(replica, configured) else {
+    let Some(proof) = claim::proof_from_drbd(replica, configured) else {
         return Err(objection_without_proof(facts, replica, configured));
     };
     // DRBD noted that the absent peers were Outdated when it lost them, but an admin may have

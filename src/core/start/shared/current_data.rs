@@ -86,7 +86,7 @@ fn proof_by_peers(
     let Some(absent_link) = with_disk.find(|link| !link.is_connected()) else {
         return Ok(Proof::PeersWithoutData);
     };
-    if absent::are_declared_dead(facts, &replica.resource, &links) {
+    if absent::are_absent_hosts_confirmed_dead(facts, &replica.resource, &links) {
         return Ok(Proof::DeclaredDeadEarlier);
     }
     Err(objection_to_absent_host(facts, replica, file, absent_link))
@@ -130,7 +130,7 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note
 /// Refuses if the domU writes to a disk that only one host at a time can use, such as a thin
 /// volume, and the resource below it allows two Primaries and is StandAlone. [`proof`] is not asked
 /// about such a disk, but after a split brain this host may have its old data.
-pub(crate) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
+pub(crate) fn check_one_host_disks_not_split(facts: &StartFacts<'_>) -> Result<(), Note> {
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }

@@ -58,7 +58,7 @@ fn disk_taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a Disk
     if user.domu == *facts.domu || other_domu_waits {
         return None;
     }
-    user.first_blocked_disk(facts.disks)
+    user.find_blocked_disk(facts.disks)
 }
 
 fn advice_to_correct_copied_config() -> Advice {

@@ -19,7 +19,7 @@ pub(crate) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
         .chain(&facts.answers.first_snapshots)
     {
         if there.running_domain().is_some() || there.is_rebooting {
-            return Some(Decision::Ignored(NoStartReason {
+            return Some(Decision::LeftAlone(NoStartReason {
                 evidence: msg!("running on {}", there.host).into(),
                 is_healthy: true,
                 is_stopped_on_purpose: false,

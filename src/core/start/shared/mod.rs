@@ -27,7 +27,7 @@ mod rivals;
 
 pub(super) use answers::check_answers;
 pub(crate) use current_data::check_unchanged;
-pub(super) use current_data::{check_below_one_host_disks, describe_proof, proof};
+pub(super) use current_data::{check_one_host_disks_not_split, describe_proof, proof};
 pub(super) use disk_users::disk_used_by_local_domu;
 pub(super) use disks::{disk_replaced_elsewhere, missing_disk, other_disk_elsewhere};
 pub(super) use location::{found_elsewhere, migrated_reason};

@@ -78,7 +78,7 @@ impl SharedSplitBrain {
         side.write_reach = Some(WriteReach::of(host, links));
         if replica.is_standalone() {
             let standalone = links.iter().filter(|link| link.is_standalone());
-            let command = connect::commands(&replica.resource, file, standalone);
+            let command = connect::commands_for_links(&replica.resource, file, standalone);
             let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
             // If it is not safe to connect, other advice takes the place of that command.
             side.reconnect =

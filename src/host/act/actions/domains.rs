@@ -77,7 +77,7 @@ pub(crate) fn destroy(
     match xen::destroy(system, toolstack, id, name)? {
         Some(domain) => failed(format!(
             "{name} (id {id}) was destroyed, but is still listed ({})",
-            domain.state.describe()
+            domain.state.in_english()
         )),
         None => Ok(()),
     }

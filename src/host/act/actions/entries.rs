@@ -59,7 +59,7 @@ pub(super) fn expect_incoming(
             home,
             // With this, the forwarding entry can be restored if the migration fails.
             previous_host: before.and_then(forwarded_to),
-            ..StateEntry::new(&context.domu, state, &context.peer, now)
+            ..StateEntry::new(&context.domu, state, &context.partner, now)
         };
         set_keeping_time(file, &entry);
     })
@@ -92,7 +92,7 @@ pub(super) fn record_arrival(
         let Some(mut entry) = file.state_entry(&context.domu).cloned() else {
             return;
         };
-        if !entry.is_unfinished() && !waits_since_failover_for(&entry, &context.peer) {
+        if !entry.is_unfinished() && !waits_since_failover_for(&entry, &context.partner) {
             return;
         }
         forget_restored_resources(system, &drbd, &mut entry);

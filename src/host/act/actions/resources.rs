@@ -188,7 +188,7 @@ pub(crate) fn read_replica(
     let snapshot = if with_options {
         drbd.replica_with_options(system, resource)
     } else {
-        drbd.replica_without_options(resource)
+        drbd.resource_without_options(resource)
     };
     match snapshot {
         _ if !drbd.read_errors.is_empty() => retryable_error(drbd.read_errors.join("; ")),

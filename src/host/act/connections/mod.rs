@@ -39,7 +39,7 @@ pub(super) fn disconnect_absent_thirds(
         return Ok(());
     }
     let (_, snapshot) = inspect(system, resource)?;
-    for peer in snapshot.lost_thirds(&context.peer) {
+    for peer in snapshot.lost_thirds(&context.partner) {
         connection(&snapshot, peer).disconnect(system)?;
     }
     Ok(())
@@ -47,14 +47,14 @@ pub(super) fn disconnect_absent_thirds(
 
 /// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected afterwards.
 /// This is for a cold move, whose plan relies on none of them having come back.
-pub(super) fn disconnect_all_absent_thirds(
+pub(super) fn disconnect_thirds_and_verify(
     system: &dyn System,
     context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<(), Message> {
     disconnect_absent_thirds(system, context, resource)?;
     let (_, snapshot) = inspect(system, resource)?;
-    if thirds::are_thirds_disconnected(&snapshot.links(), &context.peer) {
+    if thirds::are_thirds_disconnected(&snapshot.links(), &context.partner) {
         return Ok(());
     }
     Err(msg!(
@@ -222,7 +222,10 @@ pub(super) fn resync(
 /// The handle with which DRBD's commands are run for the connection to `peer`.
 fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
     let file = &resource.configured;
-    PeerConnection { file, peer }
+    PeerConnection {
+        configured: file,
+        peer,
+    }
 }
 
 /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,

@@ -35,7 +35,7 @@ pub(super) fn connect_permit(
     // The host is asked only if these can matter.
     if does_quorum_matter(resource, &link, intent) || is_refused_by_policy(&local_end, &peer_end) {
         // If DRBD names no host, a resource's only peer must be the partner.
-        let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
+        let only_peer = (resource.replica.peers.len() == 1).then_some(&context.partner);
         if let Some(host) = link.host().or(only_peer)
             && let Some(there) = ask(system, context, &this_host, host, name)
         {

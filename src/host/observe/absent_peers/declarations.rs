@@ -7,7 +7,7 @@
 //!   a connection replaces the bitmap UUIDs. So a declaration is saved with these UUIDs, and
 //!   *lapses* for a disk when they differ. [`crate::core::dead_host`] has the details.
 
-use crate::core::dead_host::{DeadHost, DeadPeer};
+use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::Role;
 use crate::core::fleet::{DrbdLink, resource_connected_to};
 use crate::core::names::ResourceName;
@@ -98,21 +98,21 @@ impl DrbdState {
         }
     }
 
-    /// One [`DeadPeer`] for each declaration and each of these resources that it names. It has the
+    /// One [`DiskDeclaration`] for each declaration and each of these resources that it names. It has the
     /// bitmap UUIDs at the declaration and those of now, which `check_still_counts` compares.
     pub(crate) fn dead_peers(
         &self,
         system: &dyn System,
         declarations: &[DeadHost],
         resources: &[&ResourceName],
-    ) -> Vec<DeadPeer> {
+    ) -> Vec<DiskDeclaration> {
         let mut peers = Vec::new();
         for dead in declarations {
             let mut declared = resources.to_vec();
             declared.retain(|name| dead.disks.contains_key(name));
             let uuids_now = self.bitmap_uuids_of_each(system, &declared, &dead.host);
             for name in declared {
-                peers.push(DeadPeer {
+                peers.push(DiskDeclaration {
                     resource: name.clone(),
                     host: dead.host.clone(),
                     uuids_at_declaration: dead.disks[name].clone(),
@@ -126,7 +126,11 @@ impl DrbdState {
     /// Whether a disk that DRBD calls only Consistent has the data that count. That is so if it is
     /// ahead of all absent hosts, and each of them has a declaration that still counts for it. The
     /// answer is no for an UpToDate disk.
-    pub(crate) fn has_newest_data(&self, system: &dyn System, name: &ResourceName) -> bool {
+    pub(crate) fn is_consistent_but_newest(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> bool {
         if !self.is_ahead_of_absent_peers(system, name) {
             return false;
         }

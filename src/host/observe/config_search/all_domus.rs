@@ -5,7 +5,7 @@ use crate::core::domu_config::{self, DomuConfig};
 use crate::core::inventory::ConfigSummary;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
-use crate::core::snapshot::{DiskSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, own_resources_of};
 use crate::core::storage::shared_resources_of;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
@@ -22,7 +22,7 @@ impl HostState {
 
     /// Parses every config file. Returns those that the toolstack accepts, in the order of the
     /// search, so the first that defines a domU counts.
-    pub(in crate::host::observe) fn parsed_configs(
+    pub(in crate::host::observe) fn parse_all_config_files(
         &self,
         system: &dyn System,
     ) -> Vec<(ConfigText, DomuConfig)> {
@@ -50,7 +50,7 @@ impl HostState {
         let mut found: Vec<ConfigSummary> = Vec::new();
         // The *absent* disks, whose paths do not exist here, each with the index of its config.
         let mut absent_disks = Vec::new();
-        for (file, config) in self.parsed_configs(system) {
+        for (file, config) in self.parse_all_config_files(system) {
             let Ok(domu) = config.name.parse() else {
                 continue;
             };
@@ -102,8 +102,8 @@ impl HostState {
         path: String,
         disks: &[DiskSnapshot],
     ) -> ConfigSummary {
-        let resources: Vec<_> = resources_of(disks).into_iter().cloned().collect();
-        let written = resources_of(disks.iter().filter(|disk| disk.writable));
+        let resources: Vec<_> = own_resources_of(disks).into_iter().cloned().collect();
+        let written = own_resources_of(disks.iter().filter(|disk| disk.writable));
         let mut read_only = resources.clone();
         read_only.retain(|name| !written.contains(&name));
         ConfigSummary {
@@ -117,7 +117,7 @@ impl HostState {
             // it, such as a thin volume.
             one_host_disk: disks
                 .iter()
-                .find(|disk| self.is_tied_to_one_primary(disk))
+                .find(|disk| self.is_one_host_disk(disk))
                 .cloned(),
             other_paths: Vec::new(),
         }
@@ -136,7 +136,7 @@ impl HostState {
             }
             let why = match (&config.missing_disk, &config.one_host_disk) {
                 (Some(disk), _) => msg!("disk {} ({}) is not there", disk.vdev, disk.target),
-                (None, Some(disk)) => disk.why_local(),
+                (None, Some(disk)) => disk.why_unusable_elsewhere(),
                 (None, None) => continue,
             };
             found.push((&config.domu, why));

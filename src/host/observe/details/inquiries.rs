@@ -77,7 +77,7 @@ impl InquiryAnswers {
     /// guest's CPUID, its local disks and root's ssh, and the target about all that the domU needs.
     pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
-            source.needs.cpuid = details.domus.get(&source.domu).cloned();
+            source.needs.cpuid = details.guest_cpuids.get(&source.domu).cloned();
             let disks = details.disks_of(source);
             if let Some(offers) = &mut source.offers {
                 offers.details.disks = disks;
@@ -92,7 +92,7 @@ impl InquiryAnswers {
 
 /// Asks both ends of a single migration, which is between this host and `peer`, and adds their
 /// answers to the snapshots.
-pub(crate) fn add_to_snapshots(
+pub(crate) fn inquire_for_migration(
     system: &dyn System,
     us: &HostName,
     peer: &RemoteHost<'_>,

@@ -114,7 +114,7 @@ impl HostState {
                     disks: self.disks_without_guesses(system, &stored.disks),
                 })
             };
-            self.details_of_all_domains(system)
+            self.stored_configs_of_all_domains(system)
                 .iter()
                 .filter_map(read)
                 .collect()
@@ -135,7 +135,7 @@ impl HostState {
         system: &dyn System,
         id: u32,
     ) -> Result<xen::StoredDomainConfig, XenError> {
-        let mut all_domains = self.details_of_all_domains(system).iter();
+        let mut all_domains = self.stored_configs_of_all_domains(system).iter();
         // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
         // why.
         match all_domains.find(|stored| stored.id == Some(id)) {
@@ -145,14 +145,14 @@ impl HostState {
     }
 
     /// The stored configs of all domains. Empty if they cannot be read.
-    pub(in crate::host::observe) fn details_of_all_domains(
+    pub(in crate::host::observe) fn stored_configs_of_all_domains(
         &self,
         system: &dyn System,
     ) -> &[xen::StoredDomainConfig] {
         let call = xen::argv::list_long(self.toolstack, None);
         let read =
             || xen::parse_all_stored_configs(self.toolstack, system.run(&call)).unwrap_or_default();
-        self.domain_details.get_or_init(read)
+        self.stored_configs.get_or_init(read)
     }
 }
 

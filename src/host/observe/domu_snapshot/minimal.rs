@@ -6,7 +6,7 @@ use crate::core::migrate_options::{self, CheckedOptions};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::needs::Needs;
 use crate::core::snapshot::{
-    DiskSnapshot, DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind, resources_of,
+    DiskSnapshot, DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind, own_resources_of,
 };
 use crate::core::wire::WireAbilities;
 use crate::core::xen::Domain;
@@ -42,7 +42,7 @@ impl HostState {
         let names: BTreeSet<&ResourceName> = with_changed_options.chain(known_resources).collect();
         let replicas = names
             .into_iter()
-            .filter_map(|name| self.drbd.replica_without_options(name))
+            .filter_map(|name| self.drbd.resource_without_options(name))
             .collect();
         let options = self.entry_options(domu);
         let ignored = options.iter().flat_map(|options| &options.ignored_checks);
@@ -58,7 +58,7 @@ impl HostState {
                 .get_or_init(|| hostname::fqdn(system, &self.host))
                 .clone(),
             toolstack: self.toolstack,
-            major_version: self.drbd.major_version,
+            drbd_version: self.drbd.major_version,
             nameless_domain_count: nameless_domains.count() as u32,
             interfaces: self.interfaces.clone(),
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
@@ -83,7 +83,7 @@ impl HostState {
                 .entry(domu)
                 .and_then(|entry| migrate_options::written_max_pause(&entry.options))
                 .map(str::to_string),
-            locked_by: system.lock_holder(&lock_name(domu)),
+            domu_lock_holder: system.lock_holder(&lock_name(domu)),
             receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
 
             // Whether and how this host takes part in migrations, and its notes on the domU.
@@ -128,7 +128,7 @@ impl HostState {
         domu: &DomuName,
         disks: &[DiskSnapshot],
     ) -> DomuSnapshot {
-        let own: Vec<_> = resources_of(disks).into_iter().cloned().collect();
+        let own: Vec<_> = own_resources_of(disks).into_iter().cloned().collect();
         DomuSnapshot {
             shared_replicas: self.shared_replicas(disks),
             ..self.minimal_snapshot(system, domu, &own)

@@ -6,7 +6,7 @@
 use super::SnapshotPurpose;
 use crate::core::asked::IfRequested;
 use crate::core::names::{DomuName, ResourceName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind, resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind, own_resources_of};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;
@@ -75,7 +75,7 @@ impl HostState {
         if let IfRequested::Known(Some(config)) = &mut snapshot.config
             && let Some(requirements) = &mut config.requirements
         {
-            for name in resources_of(&requirements.disks) {
+            for name in own_resources_of(&requirements.disks) {
                 if !snapshot
                     .replicas
                     .iter()
@@ -83,7 +83,7 @@ impl HostState {
                 {
                     requirements
                         .other_replicas
-                        .extend(self.drbd.replica_without_options(name));
+                        .extend(self.drbd.resource_without_options(name));
                 }
             }
         }
@@ -121,7 +121,7 @@ impl HostState {
             .drbd
             .valid_dead_declarations(system, |name| with_thirds.contains(name));
         for name in &with_thirds {
-            for host in self.drbd.hosts_behind(system, name) {
+            for host in self.drbd.absent_hosts_left_behind(system, name) {
                 snapshot.ahead_of_absent_hosts.push((name.clone(), host));
             }
         }
@@ -145,7 +145,7 @@ impl HostState {
                 continue;
             };
             // A disk either is a resource, or lies on top of some, as a logical volume does.
-            for resource in unique([resources_of(disks), resources_below(disks)].concat()) {
+            for resource in unique([own_resources_of(disks), resources_below(disks)].concat()) {
                 if replicas.iter().any(|r| r.replica.resource == *resource) {
                     users.push((resource.clone(), user.clone()));
                 }

@@ -88,7 +88,10 @@ impl HostStateCache {
 
     /// Like `inspect`, but does not read DRBD's options in advance. This saves a call for a caller
     /// that is unlikely to need them.
-    pub(crate) fn inspect_domains(self, system: &dyn System) -> Result<HostState, InspectError> {
+    pub(crate) fn inspect_without_drbd_options(
+        self,
+        system: &dyn System,
+    ) -> Result<HostState, InspectError> {
         let Some(drbd) = self.drbd.clone() else {
             return self.inspect(system);
         };
@@ -125,7 +128,7 @@ impl HostStateCache {
             table: migrate_tab::read(system)?,
             status_file: status_file::read(system, &self.host)?,
             domains,
-            drbd: drbd.with_replicas(system),
+            drbd: drbd.with_current_replicas(system),
             interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),
             host: self.host,
             toolstack: self.toolstack,
@@ -140,7 +143,7 @@ impl HostStateCache {
             offers: OnceCell::new(),
             bridges: Rc::default(),
             balloon: OnceCell::new(),
-            domain_details: Rc::default(),
+            stored_configs: Rc::default(),
             domain_disks: Rc::default(),
             with_guests_on_top: Rc::default(),
             disk_users: Rc::default(),

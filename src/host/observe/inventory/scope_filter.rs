@@ -61,7 +61,7 @@ fn users_of_disks(
 ) -> Vec<DomuName> {
     // No domU is outside a scope of all domUs. An inventory for `check` (`scope.health`) keeps to
     // the domUs that are checked, and has a snapshot of each.
-    if scope.domus.is_empty() || scope.health {
+    if scope.domus.is_empty() || scope.includes_health {
         return Vec::new();
     }
     let (asked, others): (Vec<&ConfigSummary>, Vec<&ConfigSummary>) = configs

@@ -59,7 +59,7 @@ fn other_boot_configs(
     in_folder: &HashMap<DomuName, String>,
 ) -> Vec<String> {
     let lists = host_state.received_lists(system);
-    let mut domus: BTreeSet<&DomuName> = host_state.taken_over(system).keys().collect();
+    let mut domus: BTreeSet<&DomuName> = host_state.takeovers_in_force(system).keys().collect();
     // A domU in a peer's list is visiting if it is in the state file here, and has its new home
     // here if it is in the table.
     for domu in lists.values().flat_map(|list| list.domus.keys()) {

@@ -11,9 +11,9 @@ use crate::core::wire::frames::{FrameEncoder, Packing, Piece};
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::pace;
 use crate::core::wire::receipts::RecentReceipts;
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::wire::bandwidth::Bandwidth;
-use crate::system::wire::intake::StreamPosition;
+use crate::system::wire::intake::PieceLabel;
 use crate::system::wire::return_path::ReturnPath;
 use std::fs::File;
 use std::io::{self, Write};
@@ -78,7 +78,7 @@ impl PieceSender {
             return_path,
             confirmed: 0,
             recent_receipts: RecentReceipts::default(),
-            began: now(),
+            began: steady_now(),
             read_ahead: Arc::new(AtomicUsize::new(0)),
         }
     }
@@ -89,7 +89,7 @@ impl PieceSender {
     }
 
     /// Waits until the piece may go, packs it, and writes it to ssh.
-    pub(super) fn send(&mut self, piece: &mut Piece, place: StreamPosition) -> io::Result<()> {
+    pub(super) fn send(&mut self, piece: &mut Piece, place: PieceLabel) -> io::Result<()> {
         let mut backlog = self.wait_for_room(place.round);
         // A wait for a receipt tells the chooser of the compression that the link is full. So does
         // a wait for the bandwidth limit.
@@ -155,7 +155,7 @@ impl PieceSender {
     fn confirm(&mut self, bytes: u64) {
         if bytes > 0 {
             self.confirmed += bytes;
-            self.recent_receipts.add(now() - self.began, bytes);
+            self.recent_receipts.add(steady_now() - self.began, bytes);
             let read_ahead = pace::read_ahead(&self.recent_receipts);
             self.read_ahead.store(read_ahead, Ordering::Relaxed);
         }
@@ -165,7 +165,7 @@ impl PieceSender {
     fn window(&mut self, round: CopyRound) -> u64 {
         let limit_of_round = pace::window(round, self.confirmed);
         // This is what the link has carried in the last moments, so a slow link gets less.
-        let limit_of_link = self.recent_receipts.window(now() - self.began);
+        let limit_of_link = self.recent_receipts.window(steady_now() - self.began);
         limit_of_round.min(limit_of_link)
     }
 }

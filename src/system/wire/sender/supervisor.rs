@@ -7,7 +7,7 @@
 //! may have heard it already, the path stays open.
 
 use crate::system::process;
-use crate::system::real::{RealSystem, now};
+use crate::system::real::{RealSystem, steady_now};
 use crate::system::wire::events::Listener;
 use crate::system::wire::return_path::ReturnPath;
 use crate::system::{Call, CallError, Flow, System};
@@ -59,9 +59,9 @@ pub(super) fn supervise(
 
         if (is_given_up || real.is_stop_requested()) && kill_at.is_none() {
             let _ = rustix::process::kill_process(Pid::from_child(child), Signal::TERM);
-            kill_at = Some(now() + real.timeouts.after_sigterm);
+            kill_at = Some(steady_now() + real.timeouts.after_sigterm);
         }
-        if kill_at.is_some_and(|time| now() >= time) {
+        if kill_at.is_some_and(|time| steady_now() >= time) {
             let _ = child.kill();
         }
         wait_for_activity(real, from_ssh.as_ref(), exit_fd.as_ref(), &listener);

@@ -39,7 +39,7 @@ impl SystemState {
             replica: &self.pair.replica(&RESOURCE, at),
             resource_config: &self.file(setup, at),
             state_entry: None,
-            is_shared: false,
+            is_shareable_with_other_guests: false,
             trust_quorum: false,
             dead_peers: &[],
             lock_holder: None,

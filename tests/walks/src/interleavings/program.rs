@@ -180,9 +180,9 @@ impl SystemState {
         if waits {
             let decision = self.decision(setup, at);
             log.add(|| format!("xen-drbd-auto on {} looks: {decision:?}", name(at)));
-            let is_free = matches!(decision, Decision::Claim(_));
+            let is_free = matches!(decision, Decision::MayStart(_));
             let was_free = std::mem::replace(&mut self.dom0s[at].free, is_free);
-            // As in `BootState::delay_claim`. A reboot ends within this minute, or DRBD has shown
+            // As in `BootState::delay_claim_if_maybe_rebooting`. A reboot ends within this minute, or DRBD has shown
             // a Primary since.
             let rebooting = self.dom0s.iter().any(|dom0| dom0.domu == Domu::Reboots);
             let waits = setup.waits_a_minute && setup.rules.file.two_primaries;
@@ -190,7 +190,7 @@ impl SystemState {
                 true => Decision::wait(Message::default()),
                 false => decision,
             };
-            if let Decision::Claim(_) = decision {
+            if let Decision::MayStart(_) = decision {
                 self.dom0s[at].free = false;
                 let why = Why::Claim { failed: false };
                 self.enter(

@@ -11,7 +11,7 @@ use crate::core::advice::Advice;
 use crate::core::lifecycle::configs::{self, config_disks};
 use crate::core::migration::precheck::{self, Check, Checks, Objection};
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, own_resources_of};
 use crate::core::storage::DiskKind;
 use crate::msg;
 
@@ -187,9 +187,9 @@ fn name_if_resource_is_missing(
         return (!has_path).then(|| resource.to_string());
     };
     let usable = disks.iter().filter(|disk| has_enough_access(disk, used));
-    if resources_of(usable).contains(&resource) {
+    if own_resources_of(usable).contains(&resource) {
         None
-    } else if resources_of(disks).contains(&resource) {
+    } else if own_resources_of(disks).contains(&resource) {
         // The config has it read-only, so the write access is what is missing.
         Some(format!("{resource} (rw)"))
     } else {

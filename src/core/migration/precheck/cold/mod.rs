@@ -23,7 +23,7 @@ use crate::core::lifecycle::permission;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{self, Check, Checks, Objection};
 use crate::core::migration::{Migration, Transfer, thirds};
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, own_resources_of};
 use crate::core::storage;
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -95,7 +95,9 @@ fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
     // so these layers tie it to one host.
     if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
         let advice = storage::own_resource_advice();
-        return Some(Objection::new(Check::Disks, disk.why_local(), advice).unignorable());
+        return Some(
+            Objection::new(Check::Disks, disk.why_unusable_elsewhere(), advice).unignorable(),
+        );
     }
     let what = msg!(
         "{} has no disk on DRBD, so nothing would keep it from starting twice",
@@ -109,7 +111,7 @@ fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
 
 /// Sets `can_move_cold` in the objections to a live migration, if a cold move would pass all
 /// checks.
-pub(crate) fn note_if_cold_works(
+pub(crate) fn mark_if_cold_works(
     found: &mut [Objection],
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -132,7 +134,7 @@ pub(crate) fn note_if_cold_works(
         Transfer::Cold,
         migration.now,
     );
-    cold.empties_source = migration.empties_source;
+    cold.is_typed_migrate_all = migration.is_typed_migrate_all;
     let works = precheck::objections(source, Some(target), &cold, ignored).is_empty();
     for objection in found {
         objection.can_move_cold = works;
@@ -173,7 +175,7 @@ pub(super) fn as_it_will_boot(
     // The snapshot may also have resources that only the config names. The checks of a live
     // migration are for those that the guest uses. `check_both_starts` covers the others.
     if source.running_domain().is_some() {
-        let in_use = resources_of(&source.disks);
+        let in_use = own_resources_of(&source.disks);
         booted
             .replicas
             .retain(|resource| in_use.contains(&&resource.replica.resource));

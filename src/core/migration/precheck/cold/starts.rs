@@ -9,7 +9,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::Role;
 use crate::core::fleet::DrbdLink;
 use crate::core::lifecycle::configs::config_disks;
-use crate::core::migration::precheck::{Check, Checks, Objection, fix_that};
+use crate::core::migration::precheck::{Check, Checks, Objection, fix_that_and_retry};
 use crate::core::migration::thirds;
 use crate::core::names::ResourceName;
 use crate::core::placement::Placement;
@@ -25,7 +25,9 @@ impl Checks<'_> {
     pub(super) fn check_both_starts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         // The resources of the disks in use, which the source demotes after the shutdown.
         let handed_over = &self.migration.affected_resources;
-        let leaving = self.migration.entry_when_leaving(&source.domu, handed_over);
+        let leaving = self
+            .migration
+            .entry_before_cold_move(&source.domu, handed_over);
         let arriving = StateEntry {
             state: MigrationState::Arriving,
             host: source.host.clone(),
@@ -155,7 +157,7 @@ impl ForeseenStart<'_> {
         let mut resources = host.replicas.clone();
         for resource in &mut resources {
             if with_absent_thirds.contains(&resource.replica.resource) {
-                resource.disconnect_lost_thirds(partner);
+                resource.assume_lost_thirds_disconnected(partner);
             }
         }
         // Those that only the config names.
@@ -189,7 +191,7 @@ impl ForeseenStart<'_> {
                 Advice::Do(msg!("Migrate it live, or wait until that host is back."))
             }
             Some(advice) => advice.on(&host.host),
-            None => fix_that(),
+            None => fix_that_and_retry(),
         };
         Objection::new(Check::Drbd, what, advice)
     }

@@ -16,7 +16,7 @@ pub(super) fn diskless_target_problem(
     on_target: Option<&ResourceSnapshot>,
     to: &HostName,
 ) -> Option<DiskProblem> {
-    let target_section = on_source.configured.peer_on_or_only_peer(to);
+    let target_section = on_source.configured.only_peer_or_peer_on(to);
     let is_diskless = target_section.is_some_and(|section| section.diskless)
         || on_target.is_some_and(|resource| resource.configured.has_diskless_volume());
     if !is_diskless {
@@ -107,7 +107,7 @@ pub(super) fn protocol_problem(on_source: &ResourceSnapshot, to: &HostName) -> O
     // The field `protocol` is `None` for protocol C.
     let protocol = on_source
         .configured
-        .peer_on_or_only_peer(to)?
+        .only_peer_or_peer_on(to)?
         .protocol
         .as_ref()?;
     let name = &on_source.replica.resource;
@@ -138,7 +138,7 @@ pub(super) fn dual_primary_problem(
     resource: &ResourceSnapshot,
 ) -> Option<DiskProblem> {
     let name = &resource.replica.resource;
-    Some(match (&resource.options, end.major_version) {
+    Some(match (&resource.options, end.drbd_version) {
         (_, None) => (
             msg!("the version of DRBD is unknown"),
             Advice::See("cat /proc/drbd; drbdadm --version".to_string()).on(&end.host),

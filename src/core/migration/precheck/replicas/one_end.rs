@@ -84,7 +84,7 @@ fn incomplete_status_problem(
     // DRBD 9 should show every peer to which drbd.conf defines a connection. DRBD 8 shows only one,
     // even if drbd.conf names several.
     let missing_peers = resource.configured.peers_missing_in_kernel(replica);
-    if end.major_version == Some(DrbdVersion::V9)
+    if end.drbd_version == Some(DrbdVersion::V9)
         && let Some(peer) = missing_peers.iter().find(|peer| peer.has_connection)
     {
         let peer = peer.display_name();

@@ -58,7 +58,7 @@ impl Checks<'_> {
             self.migration.transfer == Transfer::Live && self.here.capabilities().is_keyless();
         if !sends_without_key
             && let Some((on_source, on_target)) =
-                thirds::replicas_without_absent(resource, &self.here.host, there)
+                thirds::replicas_without_lost(resource, &self.here.host, there)
         {
             return (on_source, Some(on_target));
         }

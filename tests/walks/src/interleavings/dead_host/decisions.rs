@@ -4,7 +4,7 @@ use super::super::program::{DISKS, RESOURCE, WEB};
 use serde_json::{from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
-use xen_drbd::core::dead_host::{BitmapUuids, DeadPeer};
+use xen_drbd::core::dead_host::{BitmapUuids, DiskDeclaration};
 use xen_drbd::core::drbd::generation::VolumeUuids;
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
@@ -87,9 +87,9 @@ impl Decisions {
     }
 }
 
-fn dead_peer(view: View) -> Option<DeadPeer> {
+fn dead_peer(view: View) -> Option<DiskDeclaration> {
     let (then, now) = view.word?;
-    Some(DeadPeer {
+    Some(DiskDeclaration {
         resource: RESOURCE.clone(),
         host: "other".parse().unwrap(),
         uuids_at_declaration: then.uuids()?,

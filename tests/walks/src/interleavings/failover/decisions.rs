@@ -66,7 +66,7 @@ impl Decisions {
             let local = local_facts(&now.here);
             let (before, now) = (before.domu(&WEB), now.domu(&WEB));
             failover::check_unchanged(&plan, before.here(), now.here(), &local).ok()?;
-            Some(!plan.forced_resources.is_empty())
+            Some(!plan.dead_peer_resources.is_empty())
         })
     }
 
@@ -151,7 +151,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
 
 fn local_facts(here: &Inventory) -> LocalFacts {
     LocalFacts {
-        disks_ahead_of_absent_hosts: vec![],
+        consistent_but_newest_disks: vec![],
         accepts_old_data: false,
         disks: vec![RESOURCE.clone()],
         permit: start::may_start(&StartFacts {
