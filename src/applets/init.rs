@@ -25,13 +25,12 @@ use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
 use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 
 const TABLE_HEADER: &str =
     "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
 
 const NEW_ENTRY_OPTIONS: &str = "--live";
-
-const ADVICE_INDENT: usize = 2;
 
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {

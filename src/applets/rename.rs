@@ -9,6 +9,7 @@ use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::ResourceConfig;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, has_host};
 use crate::core::rename::{HostRename, peer_of_key};
@@ -19,15 +20,12 @@ use crate::host::observe::inspect::read_drbd_conf;
 use crate::host::store::{self, status_file};
 use crate::msg;
 use crate::peer::ssh;
+use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 use std::io;
 use std::path::Path;
 
 const KEY_FOLDER: &str = "/root/.ssh";
-const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
-
-/// By how many spaces advice is indented below its message.
-const ADVICE_INDENT: usize = 2;
 
 pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
     let system = context.system;

@@ -150,8 +150,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
         }
         RoundTrigger::Recheck => {}
     }
-    // The version of the file format. It is 0 until the first round after a boot.
-    boot_state.version = 1;
+    boot_state.version = BootState::VERSION;
     boot_state.daemon_stopped_at = None;
     if scope == RoundScope::AllDomus {
         boot_state.has_unfinished_round = true;

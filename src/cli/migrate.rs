@@ -68,7 +68,7 @@ pub struct ReverseArgs {
 #[derive(Debug, Clone, Default, Args)]
 pub struct DomuSelection {
     /// ALL, or the names of domUs
-    #[arg(value_name = "ALL|DOMU", required = true, value_parser = word)]
+    #[arg(value_name = "ALL|DOMU", required = true, value_parser = all_or_domu)]
     pub words: Vec<DomuArgument>,
     /// Leave this domU where it is
     #[arg(long, value_name = "DOMU", value_parser = domu)]

@@ -76,7 +76,7 @@ Examples:
 #[derive(Debug, Clone, Args)]
 pub struct FailoverArgs {
     /// A domU; or ALL, with --host: all domUs of a dead host
-    #[arg(value_name = "ALL|DOMU", value_parser = migrate::word)]
+    #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
     pub which: DomuArgument,
     /// How you verified that its host is down (logged)
     #[arg(long, value_name = "TEXT", required_unless_present = "not_dead")]
@@ -219,7 +219,7 @@ pub enum XenMigrateVerb {
     #[command(after_help = "Examples:\n  xen-migrate recover\n  xen-migrate recover web")]
     Recover {
         /// ALL (the default), or one domU
-        #[arg(value_name = "ALL|DOMU", value_parser = migrate::word)]
+        #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
         domu: Option<DomuArgument>,
         #[command(flatten)]
         verbosity: Verbosity,

@@ -77,7 +77,7 @@ macro_rules! msg {
         const {
             let value_count = <[&str]>::len(&[$(stringify!($value)),*]);
             assert!(
-                $crate::core::message::places($sentence) == value_count,
+                $crate::core::message::placeholder_count($sentence) == value_count,
                 "a value for each place"
             )
         };

@@ -8,7 +8,7 @@
 
 mod inquiry;
 
-pub use inquiry::{Details, Inquiry};
+pub(crate) use inquiry::{Details, Inquiry};
 
 use crate::core::cpu::Cpuid;
 use crate::core::migration::is_older_xen;

@@ -38,11 +38,9 @@ use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 use commands::{failover_advice_if, failover_all_command, failover_command};
 use std::slice;
-
-/// How far advice is indented below its text.
-const ADVICE_INDENT: usize = 2;
 
 /// Prints the domUs that will not be started, and the warnings that come before any question.
 ///

@@ -17,10 +17,8 @@ use crate::host::placement::{self, FailedPlacementWrite, SaveError};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::peer::PeerFault;
 use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 use crate::{fleet, msg};
-
-/// By how many spaces the advice below a warning is indented.
-const ADVICE_INDENT: usize = 2;
 
 /// The command whose mark the other hosts should have.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -30,10 +30,6 @@ use crate::start::inquiry::StartInquiry;
 use crate::start::lock::lock_starts;
 use crate::system::{LockGuard, System};
 
-/// The version of the boot state's format. A boot state that was never saved has 0, which its
-/// readers take to mean that nothing has run since the boot.
-const BOOT_STATE_VERSION: u32 = 1;
-
 /// What the gate says under the domU's lock, with the state of this host that it rests on.
 pub(crate) struct StartCheck<'a> {
     pub wanted: WantedStart<'a>,
@@ -110,7 +106,7 @@ impl<'a> Starter<'a> {
         let lock = lock_starts(context, purpose)?;
         let mut boot_state =
             autostart_files::boot_state_for_update(context.system, context.console);
-        boot_state.version = BOOT_STATE_VERSION;
+        boot_state.version = BootState::VERSION;
         Ok(Starter {
             context,
             purpose: purpose.to_string(),

@@ -11,6 +11,9 @@ use indicatif::ProgressDrawTarget;
 
 static ENGLISH: Language = Language::english();
 
+/// By how many spaces advice is usually indented below its message.
+pub(crate) const ADVICE_INDENT: usize = 2;
+
 /// The spaces between two columns of a table.
 const COLUMN_GAP: usize = 2;
 

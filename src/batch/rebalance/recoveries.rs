@@ -119,13 +119,13 @@ pub(super) fn domus_to_repair(
         else {
             continue;
         };
-        // A domU with a problem that `needs_recover` is left out. That covers a standby which is
-        // kept StandAlone as a backup, if the resource is the domU's own and not a shared one.
+        // `recover` would do more than repair in these cases, such as overwrite a backup.
         let has_obstacle = domu
             .problems()
             .iter()
             .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
-        if !has_obstacle && !is_left_alone(&domu, args, managed_domus) {
+        let has_backup = domu.disconnected_standby().is_some();
+        if !has_obstacle && !has_backup && !is_left_alone(&domu, args, managed_domus) {
             repairs.push(RecoveryTask {
                 domu: domu.name.clone(),
                 host: domu.host_to_repair_on(&mismatch).clone(),

@@ -109,6 +109,10 @@ fn is_key_of_takeover(file: &str) -> bool {
 }
 
 impl BootState {
+    /// The version of the file's format. A boot state that was never saved has 0, which its readers
+    /// take to mean that nothing has run since the boot.
+    pub(crate) const VERSION: u32 = 1;
+
     /// Adds an outcome. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own. `domu` is `None` if the config is invalid.
     pub fn record_outcome(

@@ -62,7 +62,7 @@ impl<'a> DeadHosts<'a> {
             (_, [only]) if declared_hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
                 declared_hosts.push(only.clone())
             }
-            // Nothing is implied. `check` refuses if a missing host is left undeclared.
+            // Nothing is implied. `check_no_sign_of_life` refuses if a missing host is left undeclared.
             _ => {}
         }
         DeadHosts {

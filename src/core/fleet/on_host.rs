@@ -18,7 +18,7 @@ mod migration;
 mod other_hosts;
 mod snapshots;
 
-pub use disk::{DiskOnHost, DiskSharing};
+pub(crate) use disk::{DiskOnHost, DiskSharing};
 pub(crate) use migration::is_useless_migration_domain;
 pub(super) use migration::{has_never_run, is_migrated_away_domain};
 

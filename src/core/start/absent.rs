@@ -1,7 +1,7 @@
 //! Finds the proof that lets a domU start although a peer is not connected: the peer was declared
 //! dead, has no current data, or was disconnected for a cold move.
 //!
-//! The gate asks [`proof`] about one resource at a time. A *link* is the connection of that
+//! The gate asks [`proof_despite_absent_peers`] about one resource at a time. A *link* is the connection of that
 //! resource to one peer, and the peer is *absent* if the link is not connected.
 //!
 //! With three or more disks, this host's view is not enough: an absent peer may have caught up

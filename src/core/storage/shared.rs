@@ -6,7 +6,7 @@
 
 mod split_brain;
 
-pub use split_brain::SharedSplitBrain;
+pub(crate) use split_brain::SharedSplitBrain;
 
 use crate::core::advice::Advice;
 use crate::core::drbd::connect;

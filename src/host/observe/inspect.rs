@@ -38,7 +38,7 @@ pub(crate) use crate::host::observe::domu_snapshot::SnapshotPurpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
 pub(crate) use crate::host::observe::drbd_state::{DrbdState, read_drbd_conf};
 pub(crate) use cache::HostStateCache;
-pub use error::InspectError;
+pub(crate) use error::InspectError;
 
 /// The state of this host that is the same for all its domUs.
 ///

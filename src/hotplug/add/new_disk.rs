@@ -9,7 +9,6 @@ use crate::core::start::DiskDoubt;
 use crate::core::start::hotplug::{
     AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
 };
-use crate::core::status_file::StateEntry;
 use crate::host::disk_doubts;
 use crate::host::observe::hostname;
 use crate::host::start_facts;

@@ -8,7 +8,7 @@ use crate::core::start::StartCause;
 
 /// What proves that no other host runs the domU. The fencing policy of the claim depends on it.
 ///
-/// [`proof`] reads the first three from DRBD. The others need more facts, and the gate makes them.
+/// [`proof_from_drbd`] reads the first three from DRBD. The others need more facts, and the gate makes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
     /// Every peer is connected and Secondary.
