@@ -19,7 +19,7 @@ const MIB: u64 = 1024 * 1024;
 
 /// How many bytes of the stream may be without a receipt before the source waits.
 ///
-/// Once a certain amount is sent, [`silence_limit_in_force`](crate::system::limit_of_silence) concludes
+/// Once a certain amount is sent, [`silence_limit_in_force`](crate::system::silence_limit_in_force) concludes
 /// that the target has begun to read. So this limit and the pipe to the target's `xl` must together
 /// hold less than that amount.
 pub(crate) const MAX_IN_FLIGHT: u64 = 6 * MIB;

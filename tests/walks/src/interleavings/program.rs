@@ -3,7 +3,7 @@
 //! options.
 //!
 //! Only the actions are written again here: a command and the check of its result are two steps,
-//! and options are restored in the order of `host/actions.rs` (read, set, check, repeat).
+//! and options are restored in the order of `host/act/actions` (read, set, check, repeat).
 
 use super::drbd::{Command, Refusal, other};
 use super::state::{Domu, Setup, SystemState};
