@@ -2,7 +2,7 @@
 //!
 //! * [`argv`]: the commands with their time limits.
 //! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what
-//!   the programs print, each from text to the types of `core/drbd.rs`.
+//!   the programs print, each from text to the types of `core/drbd`.
 //! * [`get_gi`]: reads the UUIDs of the data generations.
 //!
 //! This file has the queries first, and then the commands that change roles, options and

@@ -1,8 +1,8 @@
 //! `xen-migrate failover DOMU --reason TEXT`: starts the domU here after the operator has confirmed
 //! that its host is dead. `xen-drbd-auto force-start` is its older name.
 //!
-//! [`crate::core::failover`] decides whether it may. Begin to read at `one.rs` for one domU, and at
-//! `whole_host.rs` for `failover ALL --host HOST`, which runs such a failover for each domU.
+//! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
+//! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.
 
 mod abandoned;
 mod by_lists;

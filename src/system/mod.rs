@@ -56,7 +56,7 @@ use thiserror::Error;
 
 /// How long a receiver waits for a sender that has lost its power or its link. TCP alone would take
 /// two hours. A sender that lives gives up sooner, after two minutes without progress
-/// (`STALL_LIMIT` in `migration/transfer.rs`).
+/// (`STALL_LIMIT` in `migration/transfer`).
 pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_secs(180);
 
 /// A Dom0, as this program sees and changes it.

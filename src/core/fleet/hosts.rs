@@ -30,7 +30,7 @@ pub struct Fleet {
     pub others: Vec<HostAnswer>,
     /// Hosts that gave no answer, and were asked only as optional ones or because another host has
     /// named them. Nothing here depends on them, and they may never have been given this host's
-    /// key. So they count as not asked. `fleet/ask.rs` sets them apart.
+    /// key. So they count as not asked. `fleet/ask` sets them apart.
     pub unrelated_hosts: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
     pub probe_results: Vec<ProbeResult>,

@@ -8,14 +8,14 @@
 //! | --- | --- | --- |
 //! | which hosts have answered | [`AnswerStatus`] | `hosts.rs` |
 //! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
-//! | what one host has of a domU | [`DomuOnHost`] | `on_host.rs` |
+//! | what one host has of a domU | [`DomuOnHost`] | `on_host/` |
 //! | what all hosts have of it | [`Domu`] | `domu.rs` |
-//! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
+//! | which domUs there are | [`Fleet::domus`] | `listing/` |
 //! | where it is | [`Location`] | `location.rs` |
 //! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
-//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_diagnosis.rs`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether two Primaries have diverged | [`WriteReach`] | `write_reach.rs` |
@@ -27,7 +27,7 @@
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | whether a host keeps its quorum without others | yes or no | `quorum.rs` |
-//! | what a dead host leaves behind | [`Orphans`] | `orphans.rs` |
+//! | what a dead host leaves behind | [`Orphans`] | `orphans/` |
 //! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal.rs`; its words and advice: `failover_risk.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both

@@ -1,4 +1,4 @@
-//! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts.rs` uses that to keep our
+//! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts/` uses that to keep our
 //! commands and Pacemaker from starting or moving the same domU.
 
 use crate::system::{Call, CallError, System};

@@ -24,7 +24,7 @@ use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::System;
 use std::time::Duration;
 
-/// The `ConnectTimeout` that `peer/ssh.rs` gives to ssh. Here it only serves to say how long a wait
+/// The `ConnectTimeout` that `peer/ssh` gives to ssh. Here it only serves to say how long a wait
 /// may take.
 const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -50,7 +50,7 @@ pub struct DiskOnHost<'a> {
 
 impl<'a> DiskOnHost<'a> {
     /// An exclusive disk with only what DRBD shows of it. [`super::DomuOnHost`] corrects its
-    /// `sharing`, and `add_inventory_facts` in `listing.rs` adds what an inventory knows.
+    /// `sharing`, and `add_inventory_facts` in `listing/` adds what an inventory knows.
     pub fn new(replica: &'a Replica, configured: Option<&'a ResourceConfig>) -> DiskOnHost<'a> {
         DiskOnHost {
             replica,

@@ -110,7 +110,7 @@ impl Activity {
 
 impl<'a> DomuOnHost<'a> {
     /// The domU as a snapshot shows it. What only an inventory has, such as `awaits_autostart`,
-    /// stays empty; `listing.rs` builds the view from inventories.
+    /// stays empty; `listing/` builds the view from inventories.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
         let config = snapshot.config.found();
         let domains = snapshot.domains.iter().map(|named| DomuDomain {

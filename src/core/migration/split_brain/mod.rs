@@ -221,5 +221,4 @@ fn warning_about_other_domus(name: &ResourceName) -> Advice {
 }
 
 #[cfg(test)]
-#[path = "split_brain_tests.rs"]
 mod tests;

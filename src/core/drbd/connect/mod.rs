@@ -225,5 +225,4 @@ pub(crate) fn may_adjust(
 }
 
 #[cfg(test)]
-#[path = "connect_tests.rs"]
 mod tests;

@@ -49,7 +49,7 @@ pub(crate) struct ActionContext {
     pub replicas: Vec<ResourceSnapshot>,
 }
 
-/// Does an action, except `SendDomu`, which `migration/transfer.rs` does.
+/// Does an action, except `SendDomu`, which `migration/transfer` does.
 pub(crate) fn perform_action(
     system: &dyn System,
     context: &ActionContext,

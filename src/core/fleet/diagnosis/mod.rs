@@ -9,7 +9,7 @@
 //! * [`state_entries`]: a migration is unfinished, or a state file has the domU in the wrong place.
 //! * [`not_running`]: the domU is down, or is not on its home.
 //! * [`stop_marks`]: a host does not know of the last `stop` or `start`.
-//! * `disk_diagnosis.rs` and `disk_in_use.rs`, beside this file: its DRBD resources.
+//! * `disk_diagnosis/` and `disk_in_use.rs`, beside this file: its DRBD resources.
 //!
 //! In all of them, `on` is the domU as one host has it. `self.here()` is the domU on the host that
 //! runs the command.

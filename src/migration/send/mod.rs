@@ -2,7 +2,7 @@
 //!
 //! 1. [`start_session_to`] takes the domU's lock.
 //! 2. [`inspect`] takes the snapshots of both hosts.
-//! 3. [`send_inspected`] makes the checks. It then goes on in `cold.rs` for a cold move, and in
+//! 3. [`send_inspected`] makes the checks. It then goes on in `cold/` for a cold move, and in
 //!    `send/live.rs` for a live migration.
 //!
 //! [`send`] and [`send_on_request`] do all three. `xen-migrate migrate` calls the steps itself,

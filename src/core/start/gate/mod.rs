@@ -311,5 +311,4 @@ fn join_obstacles(obstacles: Vec<Note>) -> Note {
 }
 
 #[cfg(test)]
-#[path = "gate_tests.rs"]
 mod tests;

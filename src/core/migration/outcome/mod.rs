@@ -291,5 +291,4 @@ fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
 }
 
 #[cfg(test)]
-#[path = "outcome_tests.rs"]
 mod tests;

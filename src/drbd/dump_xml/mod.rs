@@ -164,5 +164,4 @@ fn devices(resource: Node<'_, '_>) -> Vec<String> {
 }
 
 #[cfg(test)]
-#[path = "dump_xml_tests.rs"]
 mod tests;
