@@ -78,7 +78,8 @@ pub(super) fn check_failover<'a>(
         // `--trust-quorum` is an option of `xen-drbd-auto start` only.
         trust_quorum: false,
     };
-    // The gate need not wait for the absent hosts, because `ask_hosts_and_plan` tries them.
+    // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
+    // That is skipped here, because `ask_hosts_and_plan` tries them anyway.
     let inquiry =
         &mut StartInquiry::new(system, host_state).skipping_absent_hosts(host_state, planned);
     let boot_state = autostart_files::boot_state(system, context.console);
@@ -96,25 +97,25 @@ pub(super) fn check_failover<'a>(
 /// The facts for a failover that this host knows without asking another one.
 pub(super) fn local_facts(
     system: &dyn System,
-    check: &StartCheck<'_>,
+    gate: &StartCheck<'_>,
     args: &FailoverArgs,
 ) -> LocalFacts {
-    let disks = check.wanted.own_resources();
+    let disks = gate.wanted.own_resources();
     // A disk that is only Consistent still has the newest data if it is ahead of all absent hosts,
     // and those are declared dead. Pacemaker has its own rules for absent hosts, and ignores that.
-    let mut disks_ahead_of_absent_hosts = Vec::new();
-    if !check.wanted.cause.is_for_cluster() {
+    let mut consistent_but_newest_disks = Vec::new();
+    if !gate.wanted.cause.is_for_cluster() {
         for name in &disks {
-            if check.host_state.drbd.is_consistent_but_newest(system, name) {
-                disks_ahead_of_absent_hosts.push(name.clone());
+            if gate.host_state.drbd.is_consistent_but_newest(system, name) {
+                consistent_but_newest_disks.push(name.clone());
             }
         }
     }
     LocalFacts {
         disks,
-        consistent_but_newest_disks: disks_ahead_of_absent_hosts,
+        consistent_but_newest_disks,
         accepts_old_data: args.accept_old_data,
-        permit: check.permit.clone(),
+        permit: gate.permit.clone(),
     }
 }
 
@@ -122,13 +123,13 @@ pub(super) fn local_facts(
 /// answers on which it is based.
 fn ask_hosts_and_plan(
     context: Context<'_>,
-    check: &StartCheck<'_>,
+    gate: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
     args: &FailoverArgs,
 ) -> CommandResult<(FailoverPlan, Fleet)> {
-    let local = local_facts(context.system, check, args);
+    let local = local_facts(context.system, gate, args);
     let name = &snapshot.domu;
-    let mut fleet = ask_hosts(context, check, snapshot, &local, args)?;
+    let mut fleet = ask_hosts(context, gate, snapshot, &local, args)?;
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
     // ends then, because even a witness that fails to answer counts as asked.
     loop {
@@ -154,7 +155,7 @@ fn ask_hosts_and_plan(
 /// as dead, and those that have the domU's resources, are asked in any case.
 fn ask_hosts(
     context: Context<'_>,
-    check: &StartCheck<'_>,
+    gate: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
     local: &LocalFacts,
     args: &FailoverArgs,
@@ -163,7 +164,7 @@ fn ask_hosts(
     for resource in &snapshot.shared_replicas {
         resources.push(resource.replica.resource.clone());
     }
-    let mut here = own_inventory::for_start(context, check.host_state.clone(), &resources)?;
+    let mut here = own_inventory::for_start(context, gate.host_state.clone(), &resources)?;
     here.snapshots = vec![snapshot.clone()];
     let request = FleetRequest {
         scopes: vec![InventoryScope {
@@ -176,26 +177,28 @@ fn ask_hosts(
     };
     let mut to_ask = args.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
-        // A tiebreaker need not answer: it may have no xen-drbd, and DRBD shows that it does not
-        // run the domU.
+        // A tiebreaker is a host without a disk, which only counts for the quorum. It need not
+        // answer: it may have no xen-drbd, and DRBD shows that it does not run the domU.
         let is_tiebreaker = link.is_diskless && link.is_secondary();
         if !is_tiebreaker {
             to_ask.extend(link.hosts);
         }
     }
-    // If a tiebreaker still sees the dead host, DRBD refuses to promote here. A shared resource
-    // needs no promotion and so lacks that protection. Its hosts, including the tiebreakers, are
-    // asked as witnesses instead.
+    // Say beta is named as dead, but is only cut off from this host, and a tiebreaker still sees
+    // it. For an own resource, DRBD then refuses to promote here. A shared resource needs no
+    // promotion and so lacks that protection. So all of its hosts, including the tiebreakers, are
+    // asked too, and can then be witnesses of whether beta is up. Being in this list does not
+    // oblige a host to answer, as being in `to_ask` does.
     let links = snapshot
         .shared_replicas
         .iter()
         .flat_map(ResourceSnapshot::links);
-    let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
+    let possible_witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
     Ok(fleet::ask_with_optional_hosts(
         context.system,
         here,
         &request,
         &to_ask,
-        &witnesses,
+        &possible_witnesses,
     ))
 }

@@ -13,6 +13,15 @@
 //! host that has lost its files has lost that list too, and its new one has no record of the domU.
 //!
 //! A domU is *kept for* `home` by a host that it visits from there, or that has taken it over.
+//!
+//! Three sets name domUs that belong to `home`. Say that is alpha, and beta is another host:
+//!
+//! * `last_known_table_of`, from beta's inventory: what alpha had in its table, by the list that
+//!   beta has received from it.
+//! * `domus_kept_for`, from beta's inventory: what beta keeps for alpha now, by beta's state file
+//!   and takeovers.
+//! * `domus_that_others_keep_for_it`, from alpha's inventory: what beta keeps for alpha, by the
+//!   list that alpha has received from it. This works even if beta does not answer.
 
 use super::hosts::Fleet;
 use crate::core::advice::Note;
@@ -80,7 +89,9 @@ impl Fleet {
             Some(own_list) => self.candidates_by_own_list(home, own_list),
             None => self.candidates_without_own_list(&home.host),
         };
-        // Nothing is lost if `home` still has the domU in a file, or another host is its home now.
+        // The candidates are the domUs that seem to belong to `home`, and not to have been removed
+        // on purpose. This second filter checks that the entry is really gone. Nothing is lost if
+        // `home` still has the domU in its state file or table, or another host is its home now.
         lost.retain(|domu| {
             home.state_entry(domu).is_none()
                 && home.table_entries.iter().all(|entry| entry.domu != **domu)
@@ -104,6 +115,8 @@ impl Fleet {
         }
         // What other hosts have told `home` in their lists, whether they have answered now or not.
         domus.extend(home.domus_that_others_keep_for_it());
+        // Any record in the own list, even a removed one, shows that `home` has not forgotten the
+        // domU.
         domus.retain(|domu| !own_list.domus.contains_key(*domu));
         domus
     }
@@ -128,8 +141,9 @@ impl Fleet {
     /// The domUs that used to start at boot on `home`, and now have an entry there, but no boot
     /// config. That happens if the operator writes the entries of a replaced host by hand.
     ///
-    /// This covers only the time until the own list has a record of the domU. From then on the
-    /// standby notices the loss when it receives that list (`ListedDomu::has_lost_start_at_boot`).
+    /// Say alpha was replaced, and beta still has its old list, in which web starts at boot. This
+    /// finds web only until a sync on alpha puts it into the new own list. From then on beta
+    /// notices the loss, when it receives that list (`ListedDomu::has_lost_start_at_boot`).
     fn domus_with_lost_boot_config(
         &self,
         home: &Inventory,

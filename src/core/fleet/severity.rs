@@ -91,9 +91,13 @@ impl Domu<'_> {
 
     /// The diagnostic for a domU that is or may be down, if none of its problems says so.
     /// Monitoring must name such a domU all the same.
+    ///
+    /// Only two states get one. The others in which a domU may be down, such as `Halted` and
+    /// `Interrupted`, are left to the rules of `problems`.
     pub(crate) fn unreported_outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {
-            // A host that does not answer is reported only once, and not for each of its domUs.
+            // If beta does not answer, that is reported once, for beta, and names none of its
+            // domUs. This arm adds a diagnostic for each domU that is or may be there.
             DomuState::Unreachable => "host unreachable",
             DomuState::Stopped if self.is_stop_hidden() => "stopped",
             _ => return None,
@@ -103,6 +107,10 @@ impl Domu<'_> {
     }
 
     /// For a stopped domU: whether other trouble keeps the stop from being reported as a problem.
+    ///
+    /// `problems` reports a plain stop on a host that can simply start the domU, or else only if it
+    /// has found nothing else on the hosts. So if web is down and alpha cannot start it because
+    /// DRBD has lost beta, it may report only the lost connection.
     fn is_stop_hidden(&self) -> bool {
         let mut problems = self.problems();
         // This problem is reported for DRBD, so it does not name the domU.

@@ -10,6 +10,9 @@
 //!
 //! What one list says about the domU is a [`ListedDomu`]. It stays in the list, marked
 //! `is_removed`, when the sender no longer keeps the domU.
+//!
+//! A host *keeps* a domU if it is responsible for it, as its home or after a takeover. Each sync
+//! writes those domUs into the host's *own list*, and sends that to its standbys.
 
 use super::{AtBoot, HostRecords, Whereabouts};
 use crate::core::standby::list::ListedDomu;
@@ -21,6 +24,8 @@ pub(super) struct StartAtBoot {
     pub config_file_name: Option<String>,
 }
 
+/// Whether the domU starts at boot here, and under which file name. A visitor follows the list of
+/// its home, and a new home may follow that of the former one.
 pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> StartAtBoot {
     let followed = match whereabouts {
         Whereabouts::Visitor => listed_by_home(here),
@@ -75,7 +80,7 @@ fn inherited_from_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDo
     let in_own_list = in_own_list_as_home(here)?;
     let has_operators_config = here.config_path.is_some() && !here.has_received_config();
     if !has_operators_config {
-        return listed_with_config(here);
+        return listed_preferably_with_config(here);
     }
     // The operator's config is outside the boot folder. If it was in there earlier, the operator
     // has taken it out so that the domU no longer starts at boot.
@@ -94,24 +99,32 @@ fn in_own_list_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
         return None;
     }
     let own = here.in_own_list.filter(|own| own.entry.is_some())?;
-    // The list has disks in use if the domU last ran here. They are forgotten when it runs
-    // elsewhere, so it is also enough that the last sync has listed it as starting at boot here.
+    // A sync fills `resources_in_use` while the domU runs here. They stay while it is down, and are
+    // cleared once it is on another host.
+    //
+    // `starts_at_boot` is this module's own earlier result, which the last sync has saved. With it,
+    // a new home that has inherited the start at boot does not lose that when the domU visits
+    // another host.
     let last_ran_here = !own.resources_in_use.is_empty();
     (last_ran_here || own.starts_at_boot).then_some(own)
 }
 
-/// What a new home follows if it has only a copy of the config, or none. Then nothing but the lists
-/// tells how the domU boots, so any of them will do, even one that has removed the domU. One that
-/// came with a config is preferred.
-fn listed_with_config<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+/// What a new home follows if it has only a copy of the config, or none. The operator has then put
+/// no config here that could say how the domU boots. The lists are all there is, so any of them
+/// will do, even one that has removed the domU.
+///
+/// A record with a config is preferred, but if none has one, a record without is returned.
+fn listed_preferably_with_config<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let in_lists = here.in_received_lists.iter().copied();
     in_lists.max_by_key(|listed| listed.config.is_some())
 }
 
 /// What a new home follows if it has a config of the operator's that was never in the boot folder.
 ///
-/// It is unknown which of several former homes was the last, so all must have started the domU at
-/// boot. Otherwise nothing is inherited, and the config keeps its own file name.
+/// By itself, such a config means that the domU does not start at boot, so it takes more than just
+/// any list to overrule it. It is unknown which of several former homes was the last, so all must
+/// have started the domU at boot. Otherwise nothing is inherited, and the config keeps its own file
+/// name.
 fn listed_if_all_former_homes_start_it<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let in_lists = here.in_received_lists.iter().copied();
     let mut by_former_homes = in_lists.filter(|listed| is_from_former_home(listed));
@@ -122,11 +135,13 @@ fn listed_if_all_former_homes_start_it<'a>(here: &HostRecords<'a>) -> Option<&'a
 
 /// Whether the sender of a list was the domU's home before this host.
 fn is_from_former_home(listed: &ListedDomu) -> bool {
-    // Such a sender has only run the domU for another host.
+    // A sender that lists the domU as a visitor or as taken over has run it for another host, and
+    // was not its home.
     if listed.is_visitor || listed.is_taken_over {
         return false;
     }
-    // The sender still lists the domU, or has handed it over: the domU was running here when this
-    // host learned that the sender had removed it.
+    // A removed record counts only if the domU has moved from the sender to this host. Say alpha
+    // removes web from its list, and web is running on beta when beta receives that list. Then
+    // beta, the standby, sets `has_moved_to_standby` in its copy.
     !listed.is_removed || listed.has_moved_to_standby
 }

@@ -43,6 +43,10 @@ fn continued_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<Takeov
 
 /// Whether the runner's files prove that it is the home, which ends a takeover. Having the name of
 /// the home is not enough: a replacement for a dead home has its name, and none of its files.
+///
+/// This is not the test of [`is_home_by_own_files`], which keeps a takeover from beginning. Once
+/// there is one, the domU has been without its home, so a state entry alone is not enough: it takes
+/// a table entry or a config in the boot folder, and in one case both.
 fn proves_to_be_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> bool {
     // The runner has the takeover itself, and the operator may make it the new home by adding a
     // table entry. So far it has started the domU at boot because of the takeover. That must go on,
@@ -77,7 +81,9 @@ fn new_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> 
     })
 }
 
-/// Whether the runner's own table or state file says that it is the home.
+/// Whether the runner's own table or state file says that it is the home, so that no takeover
+/// begins. It needs no config in the boot folder, because there is no takeover yet whose start at
+/// boot has to go on. To end a takeover, [`proves_to_be_home`] must hold.
 fn is_home_by_own_files(runner: &DomuOnHost<'_>) -> bool {
     // Without a table entry, the state entry can still show that the domU once left from there.
     // `Arriving` does not show that. A state file cannot say that the home is unknown, so a domU
@@ -88,8 +94,9 @@ fn is_home_by_own_files(runner: &DomuOnHost<'_>) -> bool {
 
 /// The home that the files of the hosts name, for a runner whose own files do not make it the home.
 fn home_other_than_runner<'a>(domu: &'a Domu<'_>, runner: &DomuOnHost<'_>) -> Option<&'a HostName> {
-    // `Domu::home` goes by the first state entry that any host has, and that may name the runner
-    // all the same. The tables are asked then, and the runner's is known not to claim the domU.
+    // `Domu::home` goes by the first state entry that any host has. That may name the runner, for
+    // example if it is the runner's own `Arriving`. The tables are asked then. They cannot name the
+    // runner, because the caller has ruled out that it is the home by its table.
     domu.home()
         .filter(|home| !home.same_host(runner.host))
         .or_else(|| homes_by_table(domu).next())

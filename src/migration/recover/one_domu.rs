@@ -57,13 +57,18 @@ pub(super) fn recover(
 /// Settles the migration, and then makes the domU's connected replicas agree.
 fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
     let here = session.inspect_here()?;
-    // Only with three or more disks can DRBD show replicas as in order although they disagree.
+    // Only with three or more disks can DRBD show replicas as in order although they disagree. With
+    // fewer, no repair has to follow.
     if !here.has_three_or_more_replicas() {
         return find_peer_and_settle(session, here, scope);
     }
+    // `find_peer_and_settle` consumes the session and the snapshot, so what the repair needs is
+    // copied first.
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
     let exit = find_peer_and_settle(session, here, scope)?;
-    // A full repair may resync most of a disk, so it is not done just to end a migration.
+    // Repairing different generations mostly takes no time. A full repair also resyncs the blocks
+    // that are marked as out of sync, which may be most of a disk. So it is not done just to end a
+    // migration.
     let repair_scope = match scope {
         RecoveryScope::Migration => RepairScope::Generations,
         RecoveryScope::Everything => RepairScope::Everything,
@@ -72,8 +77,16 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
     Ok(exit.max(repair_exit))
 }
 
-/// Finds the peer, and settles the migration with it. Each early return is a case in which this
-/// host has nothing to settle.
+/// Finds the peer, and settles the migration with it. Apart from errors, such as the refusal if
+/// another domU has the disks, this ends in one of six ways:
+///
+/// 1. The state entry names the wrong host, and is corrected.
+/// 2. No peer is known, so at most DRBD is reconnected.
+/// 3. The peer is dead, and the migration is ended without it.
+/// 4. The peer is *retired*: neither the table nor drbd.conf names it any more. The migration is
+///    ended without it, and the recovery may begin again.
+/// 5. This host is not the source, and [`not_source`] ends the recovery without settling here.
+/// 6. This host settles the migration.
 fn find_peer_and_settle(
     mut session: Session<'_>,
     here: DomuSnapshot,
@@ -132,9 +145,11 @@ fn recover_without_peer(
     here: &DomuSnapshot,
     scope: RecoveryScope,
 ) -> CommandResult {
+    // A migration has left something, or the domU is not where the state file says.
     if !is_in_order(here, None) {
         return Err(unknown_peer_failure(here));
     }
+    // A StandAlone resource is then not part of a migration, so only a full recovery connects it.
     let is_disconnected = !split_brain::standalone_problems(here, None).is_empty();
     if is_disconnected && scope == RecoveryScope::Everything && reconnect::try_reconnect(session)? {
         let here_now = session.inspect_here()?;
@@ -153,7 +168,8 @@ fn unknown_peer_failure(here: &DomuSnapshot) -> Failure {
         .with_advice(Advice::recover(domu))
 }
 
-/// Begins the recovery again after a migration was ended without its retired peer.
+/// Begins the recovery again after a migration was ended without its retired peer. If beta was
+/// replaced by gamma, for example, alpha may still have something to recover with gamma.
 fn go_on_without_retired_peer(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
     let here = session.inspect_here()?;
     // A visitor keeps its entry, which names its retired home, until a `reverse`. A new beginning

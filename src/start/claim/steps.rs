@@ -1,4 +1,11 @@
 //! What each step of a claim does, apart from the creation of the domU.
+//!
+//! [`ClaimStep::next`] gives the order:
+//!
+//! * A start is `SaveBootState`, `SetFencing`, `Promote`, `CheckDrbd`, `Create`, `CheckDomu` and
+//!   `RestoreOptions`.
+//! * If a step before `RestoreOptions` fails, the rollback follows: `Destroy`, `Demote` and
+//!   `RestoreOptions`. All three are done, even if one of them fails.
 
 use super::{Claim, StepResult};
 use crate::core::autostart::boot_state::BootState;

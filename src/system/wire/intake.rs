@@ -8,6 +8,13 @@
 //! The reporter is told how many bytes xl has written. Those bytes count as under way until the
 //! target confirms them with a *receipt*, whether they are on the wire or still in the queue. So
 //! `--max-pause` takes the queue into account too.
+//!
+//! The watching code can have the stream held at two places:
+//!
+//! * Shortly before the end of a round. xl may suspend the guest as soon as it has written a round,
+//!   and what is still under way then adds to the pause. Holding back the end lets the watching
+//!   code choose that moment.
+//! * At the end of the whole stream, for a last check before the handover.
 
 use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::wire::pace;
@@ -63,8 +70,11 @@ impl StreamReader {
                 round: parser.round(),
                 is_end: mark == Some(StreamMark::Complete),
             };
+            // The limit for `push` below, which depends on where in the stream this piece ends.
             let most_queued = self.most_queued(&parser);
-            // This can hold back the last piece of the stream, for a check before the handover.
+            // At the end of the stream, this can block until the watching code has made its check
+            // before the handover. The last piece is not queued until then, so the target cannot
+            // finish. `Stop` means that the watching side has ended instead.
             if self.reporter.on_read(&parser, total_bytes, mark) == Flow::Stop {
                 return;
             }
@@ -74,16 +84,20 @@ impl StreamReader {
             if has_sender_ended {
                 return;
             }
-            // This can hold back the end of a round, by delaying the next read.
+            // If only the end of a round is left, this can block until the watching code lets xl go
+            // on. Nothing is read meanwhile, so xl cannot finish the round.
             if self.reporter.on_queued(&parser, total_bytes) == Flow::Stop {
                 return;
             }
         }
     }
 
-    /// How many bytes may stay in the queue before the next read. Near the end of a round it is
-    /// none, because the domU may be suspended then, and what still waits would add to its pause.
-    /// It is also none before the first page of memory, and after the last.
+    /// How many bytes may stay in the queue before the next read. With 0, this thread reads on only
+    /// when the queue is empty.
+    ///
+    /// It is 0 in the last batch of a round, because the domU may be suspended after that, and what
+    /// still waits would add to its pause. It is also 0 before the first page of memory, and after
+    /// the last.
     fn most_queued(&self, parser: &StreamParser) -> usize {
         if pace::may_read_ahead(parser) {
             self.read_ahead.load(Ordering::Relaxed)

@@ -6,6 +6,14 @@
 //!
 //! An entry in the state [`MigrationState::Here`] only keeps track of a pending cleanup. Despite
 //! its name, a host that does not have the domU can have one, too.
+//!
+//! For a domU that has arrived or stayed, the methods are called in this order:
+//!
+//! 1. `write_interim_entry`.
+//! 2. `restore_options`, in [`super::restore`]. If something cannot be done now, it sets
+//!    `needs_later_recover`, directly or through `defer_to_recover`.
+//! 3. `tell_peer_of_arrival` or `tell_peer_of_stay`, and then `write_final_entry`. These read that
+//!    flag, so they must come last.
 
 use super::{Cleanup, resources_with_changed_options};
 use crate::core::action::{Action, Step};
@@ -13,8 +21,13 @@ use crate::core::names::{ResourceName, unique};
 use crate::core::status_file::{MigrationState, StateEntry};
 
 impl Cleanup<'_> {
-    /// The final entry of this host when the domU is on the peer: `Away` at its home, and `Passed`
-    /// on a host that has forwarded it. `None` if the domU has gone home, or was never here.
+    /// The final entry of this host when the domU is on the peer. Say web has its home on alpha:
+    ///
+    /// * After alpha has sent it to beta, alpha has `Away`.
+    /// * After beta has forwarded it to a third host, beta has `Passed`.
+    /// * After beta has sent it home, beta has no entry, and this returns `None`.
+    ///
+    /// It is also `None` on a host that is not the home and has never had the domU.
     pub(super) fn entry_after_arrival(&self) -> Option<StateEntry> {
         // This host is only a standby, or a target at which the domU never arrived.
         if !self.has_had_domu() && !self.here.is_at_home() {
@@ -29,9 +42,10 @@ impl Cleanup<'_> {
             return false;
         };
         match entry.state {
+            // This only keeps track of a cleanup, and says nothing of where the domU has been.
             MigrationState::Here => false,
-            // With a previous host, this entry has replaced a `Passed`: the domU was forwarded
-            // from here earlier.
+            // `Arriving` alone only shows that the domU was expected. But with a previous host it
+            // has replaced a `Passed`, so the domU was forwarded from here earlier.
             MigrationState::Arriving => entry.previous_host.is_some(),
             MigrationState::Leaving
             | MigrationState::Away
@@ -45,6 +59,7 @@ impl Cleanup<'_> {
     /// `final_entry` is what this host will have in the end, if anything.
     pub(super) fn write_interim_entry(&mut self, final_entry: Option<StateEntry>) {
         let unrestored = self.unrestored_resources();
+        // A peer that cannot be inspected may still have to be told how the migration has ended.
         let waits_for_peer = self.is_peer_unavailable() && self.here.state_entry.is_some();
         let is_anything_left = !unrestored.is_empty() || waits_for_peer;
         let entry = match final_entry {
@@ -81,7 +96,8 @@ impl Cleanup<'_> {
         if self.is_peer_unavailable() {
             return true;
         }
-        // Only a person can end a split brain, so the state file does not wait for that.
+        // A resource normally stays until it is connected to the peer again. But only a person can
+        // end a split brain, so the state file does not wait for that.
         if self.needs_person_to_connect(name) && self.is_standalone_with_peer(name) {
             return false;
         }
@@ -144,14 +160,17 @@ impl Cleanup<'_> {
         if self.settlement.needs_later_recover {
             return;
         }
-        // The domU may have been visiting the peer when that died, and been started here by a
-        // failover. That leaves the entry `Here` here, until the peer has dropped its visitor.
+        // Say web was visiting beta when beta died, and a failover has started it on alpha, which
+        // is this host. Now beta is back. It has no domain of web, but its entry still says
+        // `Visiting`. The failover has left the entry `Here` on alpha, as a reminder to have beta
+        // drop that visit.
         let entry_here = self.here.state_entry.as_ref();
-        let waits_for_peer = entry_here.is_some_and(|entry| entry.state == MigrationState::Here);
+        let is_cleanup_pending =
+            entry_here.is_some_and(|entry| entry.state == MigrationState::Here);
         let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
         let has_stale_visit =
             there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
-        if there.has_migration_in_flight() || (waits_for_peer && has_stale_visit) {
+        if there.has_migration_in_flight() || (is_cleanup_pending && has_stale_visit) {
             self.add_steps([Step::there(Action::EndArrivalOrVisit)]);
         }
     }

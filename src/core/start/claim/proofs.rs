@@ -8,7 +8,8 @@ use crate::core::start::StartCause;
 
 /// What proves that no other host runs the domU. The fencing policy of the claim depends on it.
 ///
-/// [`proof_from_drbd`] reads the first three from DRBD. The others need more facts, and the gate makes them.
+/// [`proof_from_drbd`] reads the first three from DRBD. The others need more facts, and the gate
+/// makes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
     /// Every peer is connected and Secondary.
@@ -25,8 +26,15 @@ pub enum Proof {
     /// not been connected since.
     DeclaredDeadEarlier,
     /// The absent peers have no disk, or every host with a disk shows them as Outdated.
+    /// `OutdatedPeers` rests on this host's DRBD alone. This proof also covers peers without a
+    /// disk, and for an outdated one it needs a connected host with a disk to confirm that.
     PeersWithoutData,
-    /// Both ends of a cold move have disconnected the absent peers while the guest still ran.
+    /// Both ends of a cold move have disconnected the absent peers while the guest still ran, so
+    /// those cannot have started the domU. The two ends stay connected, and DRBD keeps them from
+    /// both becoming Primary.
+    ///
+    /// On a shared resource this is the proof for a rollback without a link to the target: the
+    /// guest has just run here, and the target answers that it does not have the domU.
     DisconnectedForMove,
 }
 
@@ -39,6 +47,10 @@ impl Proof {
 
     /// Whether the proof covers only the peers that were absent when it was made, so that no
     /// further one may be lost: see [`super::check_no_peer_lost`].
+    ///
+    /// That beta is dead says nothing of gamma, which was still connected. If gamma is lost during
+    /// the promotion, it may be starting the domU as well. The proofs of [`proof_from_drbd`] need
+    /// no such rule, because DRBD can be asked for them again after the promotion.
     pub(crate) fn covers_only_known_peers(self) -> bool {
         self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
     }
@@ -90,9 +102,11 @@ fn is_fully_shown(replica: &Replica, configured: &ResourceConfig) -> bool {
         && configured.peers_missing_in_kernel(replica).is_empty()
 }
 
-/// The replica as the checks of a start see it. That is the replica as it is, except when a cold
-/// move has failed and the domU is started here again. It may have run here with a failed disk, on
-/// the data of a peer, and may do so again.
+/// The replica by which a start is checked: normally an unchanged copy of `replica`.
+///
+/// The exception is a cold move that has failed, after which the domU is started here again. It may
+/// have run here with a failed disk, on the data of a peer, and may do so again. So it is checked
+/// by [`with_data_of_peers`].
 pub(crate) fn replica_for_start(replica: &Replica, cause: StartCause) -> Replica {
     if cause == StartCause::ColdRollback {
         with_data_of_peers(replica)
@@ -101,8 +115,9 @@ pub(crate) fn replica_for_start(replica: &Replica, cause: StartCause) -> Replica
     }
 }
 
-/// The replica as a domU on it sees it. If the disk here has failed, DRBD uses that of a peer, so a
-/// failed volume counts as UpToDate if it is UpToDate on a peer.
+/// A copy of the replica in which each failed volume counts as UpToDate if it is UpToDate on a
+/// peer. If the disk on alpha fails, DRBD uses the one on beta, so a domU on alpha still has
+/// current data. The precheck of a migration uses this too.
 pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
     let mut replica = replica.clone();
     for volume in replica.volumes.iter_mut().filter(|v| v.disk.is_lost()) {
