@@ -133,13 +133,21 @@ fn random_bytes_and_recordings_with_random_bytes_in_them() {
     }
 }
 
+/// The text of a file, or of all files below a folder.
+fn text_below(path: &Path) -> String {
+    if !path.is_dir() {
+        return std::fs::read_to_string(path).unwrap();
+    }
+    let entries = std::fs::read_dir(path).unwrap();
+    entries
+        .map(|entry| text_below(&entry.unwrap().path()))
+        .collect()
+}
+
 #[test]
 fn every_recording_has_a_test_that_names_it() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/drbd");
-    let sources: String = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap())
-        .collect();
+    let sources = text_below(&folder);
     let readme = std::fs::read_to_string(
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded/drbd/README.md"),
     )

@@ -3,7 +3,7 @@
 //! has the options of its config file.
 //!
 //! If drbd.conf always allows two Primaries, two exceptions are accepted: both hosts may be Primary
-//! for a moment, until they look again (`start/claim/mod.rs` explains it), and a host that
+//! for a moment, until they look again (`core/start/claim` explains it), and a host that
 //! lost the link during a claim may stay StandAlone until an operator runs the command that
 //! `status` names.
 
