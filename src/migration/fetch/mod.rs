@@ -84,7 +84,11 @@ pub(super) fn fetch_live(
     if has_crashed && may_have_succeeded {
         // This host is both the target and the host on which the advice is read.
         crash::report(context, here, here);
-        return Err(failed(msg!("{}: {}", us, after.describe_domains())));
+        // If the link was lost before the cleanup, `handle_no_arrival` says what is left to do.
+        let is_cut_short = reply.answer.is_err() && after.has_migration_in_flight();
+        if !is_cut_short {
+            return Err(failed(msg!("{}: {}", us, after.describe_domains())));
+        }
     }
     let has_arrived =
         may_have_succeeded && after.running_domain().is_some() && !after.has_migration_in_flight();
