@@ -76,13 +76,12 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             system.sleep_uninterrupted(Duration::from_millis(500));
             resource.refresh()?;
         }
-        // Read all resources again: if any has connected to a dead host, its declaration ends.
-        resource.refresh_all()?;
-        dead_peers = resource.dead_peers();
-        decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
-        // The first decision may have been a refusal, which needed no probe.
+        (decision, dead_peers) = decide_again(backend, name, &mut resource, minor)?;
+        // The first decision may have been a refusal, which needed no probe. A probe takes seconds,
+        // in which DRBD may meet the host.
         if decision == by_declaration && !is_probed {
             check_still_silent(system, &dead_peers)?;
+            (decision, dead_peers) = decide_again(backend, name, &mut resource, minor)?;
         }
     }
     carry_out(
@@ -94,6 +93,20 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         minor,
         &dead_peers,
     )
+}
+
+/// Reads all resources again, and returns the new decision with the declarations that it rests on.
+/// If any resource has connected to a dead host, its declaration has ended.
+fn decide_again(
+    backend: &Backend,
+    name: &str,
+    resource: &mut LockedResource<'_>,
+    minor: u32,
+) -> Result<(AttachDecision, Vec<DiskDeclaration>), Message> {
+    resource.refresh_all()?;
+    let dead_peers = resource.dead_peers();
+    let decision = NewDisk::new(backend, name, resource, minor).decide(&dead_peers)?;
+    Ok((decision, dead_peers))
 }
 
 /// Whether to give DRBD time to connect, and then to decide again. `name` is that of the domain.
