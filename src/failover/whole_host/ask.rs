@@ -10,7 +10,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::names::HostName;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
-use crate::host::observe::inspect::HostState;
+use crate::host::observe::inspect::{self, HostState};
 use crate::migration::session;
 use crate::msg;
 use std::slice;
@@ -55,7 +55,14 @@ pub(super) fn ask_fleet_with_host_state(
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
 pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
-        let asked = ask_fleet_about_dead_hosts(context, slice::from_ref(host));
+        let host_state = match inspect::host_state(context.system, context.toolstack) {
+            Ok(host_state) => host_state,
+            Err(error) => {
+                context.err(error.message_after_changes());
+                return false;
+            }
+        };
+        let asked = ask_fleet_with_host_state(context, host_state, slice::from_ref(host));
         if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
             context.warn(msg!(
                 "{} has responded, so it does not count as dead.",

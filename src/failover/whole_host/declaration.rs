@@ -3,7 +3,7 @@
 //! If domUs are started, the operator's consent to that confirms the declaration too
 //! ([`declare_after_starts`]). Otherwise it gets a question of its own ([`declare_if_confirmed`]).
 
-use super::ask::{ask_fleet_about_dead_hosts, may_still_be_dead};
+use super::ask::{ask_fleet_with_host_state, may_still_be_dead};
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::Declaration;
@@ -14,6 +14,7 @@ use crate::failover::declare::save_declaration;
 use crate::failover::running::named_and_running_domus;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
+use crate::migration::session;
 use crate::migration::{recover, replicas};
 use crate::msg;
 use std::slice;
@@ -86,9 +87,11 @@ pub(crate) fn declare_dead_for_running_domu(
         .absent_hosts_not_declared_dead();
     let mut exit = Exit::Done;
     for dead in absent_hosts {
-        // A host that shows a sign of life, or cannot be checked, is not declared dead. That is no
-        // failure, because the domU runs.
-        let Ok(fleet) = ask_fleet_about_dead_hosts(context, slice::from_ref(&dead)) else {
+        let host_state = session::host_state(context)?;
+        // A host that shows a sign of life is not declared dead. That is no failure, because the
+        // domU runs.
+        let Ok(fleet) = ask_fleet_with_host_state(context, host_state, slice::from_ref(&dead))
+        else {
             continue;
         };
         if !fleet.may_be_dead(&dead) {
