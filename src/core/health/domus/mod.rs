@@ -8,9 +8,9 @@
 //! `"drbd"`. A *partner* is a host of the domU's entry, or its home if it is visiting.
 //!
 //! This file checks the domU itself, and chooses the migration to check: [`partners`] has the way
-//! out, and [`way_back`] the return. What both need is in [`migration`].
+//! out, and [`way_back`] the return. What both need is in [`both_ways`].
 
-mod migration;
+mod both_ways;
 mod partners;
 mod way_back;
 

@@ -1,7 +1,7 @@
 //! Checks the migration of a domU from this host to each of its partners, as `migrate` would make
 //! it.
 
-use super::migration::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
+use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;

@@ -1,6 +1,6 @@
 //! Checks the return of a domU that runs on another host, as `reverse` would make it.
 
-use super::migration::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
+use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
 use crate::core::advice::Note;
 use crate::core::diagnostic::Subject;
 use crate::core::health::{CheckedDomu, Finding, HostFacts};
