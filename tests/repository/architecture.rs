@@ -83,11 +83,12 @@ fn batch_and_autostart_have_no_circle_of_imports() {
         let mut imports: BTreeMap<String, String> = BTreeMap::new();
         for (file, text) in sources() {
             let module = file.strip_prefix(&format!("src/{folder}/"));
-            if let Some(module) = module.and_then(|name| name.strip_suffix(".rs")) {
+            if let Some(module) = module.and_then(|path| path.split(['/', '.']).next()) {
                 let own = format!("use crate::{folder}::");
                 let lines = tests_cut(&text).split(&own).skip(1);
                 let paths: Vec<&str> = lines.filter_map(|rest| rest.split(';').next()).collect();
-                imports.insert(module.to_string(), paths.join(" "));
+                // A folder counts as one module, with the imports of all its files.
+                *imports.entry(module.to_string()).or_default() += &format!(" {}", paths.join(" "));
             }
         }
         assert!(imports.len() > 5);
@@ -172,6 +173,7 @@ fn observing_changes_nothing_and_the_store_asks_no_peer() {
         "::save",
         "::update",
         "::note_",
+        "::record",
         "::remove",
     ];
     let mut wrong = Vec::new();
