@@ -10,6 +10,7 @@ pub enum Release {
     V0_1,
     V0_2,
     V0_3,
+    V0_4,
     /// This release, or a later one.
     Current,
 }
@@ -78,6 +79,8 @@ impl Release {
             Release::V0_2
         } else if version.starts_with("0.3.") {
             Release::V0_3
+        } else if version.starts_with("0.4.") {
+            Release::V0_4
         } else {
             Release::Current
         }
@@ -96,7 +99,7 @@ impl Release {
             | Ability::MigrationWithoutThirds
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
-            Ability::DataGenerations | Ability::Lists => Release::Current,
+            Ability::DataGenerations | Ability::Lists => Release::V0_4,
         };
         self >= since
     }
@@ -136,7 +139,9 @@ mod tests {
         assert!(Release::from_version("0.2.0").supports(Ability::ColdMove));
         assert!(!Release::from_version("0.2.0").supports(Ability::TaggedLines));
         assert!(Release::from_version("0.3.0").supports(Ability::TaggedLines));
-        assert!(Release::from_version("0.3.0") < Release::Current);
+        assert!(!Release::from_version("0.3.0").supports(Ability::Lists));
+        assert!(Release::from_version("0.4.0").supports(Ability::Lists));
+        assert!(Release::from_version("0.4.0") < Release::Current);
         for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
             assert_eq!(Release::from_version(version), Release::Current);
         }

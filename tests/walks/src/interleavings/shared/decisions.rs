@@ -90,7 +90,7 @@ fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuSnapshot {
     let copy = json!({"called": "plain", "domain": domain});
     let copies = Vec::from_iter(answer.has_domain.then_some(copy));
     from_value(json!({
-        "protocol": 1, "version": "0.4.0", "host": host, "fqdn": host, "domu": "web",
+        "protocol": 1, "version": "0.5.0", "host": host, "fqdn": host, "domu": "web",
         "toolstack": "xl", "xen": "4.17", "free_memory": 0, "nameless": 0, "copies": copies,
         "disks": [], "replicas": [], "bridges_used": [], "interfaces": [], "unseen": [],
         "busy": busy, "receiving": receiving, "is_rebooting": answer.is_rebooting,
