@@ -6,8 +6,8 @@
 
 use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
+use crate::core::check::Check;
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::migration::precheck::Check;
 use crate::core::names::HostName;
 use crate::core::{migrate_tab, plain_text, status_file};
 use crate::host::store::autostart_files;

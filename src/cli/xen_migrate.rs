@@ -12,9 +12,9 @@ use crate::cli::lifecycle::{
 };
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
+use crate::core::check::Check;
 use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
-use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::MaxPause;
 use crate::msg;

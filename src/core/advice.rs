@@ -220,3 +220,33 @@ pub(crate) fn indented_lines(advice: &[Advice]) -> Message {
     }
     text
 }
+
+impl OwnCommand<'_> {
+    /// Advises this command as a fix that can be pasted without judgement.
+    pub(crate) fn as_fix(self) -> Advice {
+        Advice::Fix(self.to_string())
+    }
+
+    /// Advises this command as one that shows more and changes nothing.
+    pub(crate) fn as_see(self) -> Advice {
+        Advice::See(self.to_string())
+    }
+
+    /// Advises this command under a condition that the operator must check.
+    pub(crate) fn as_fix_if(self, condition: Message) -> Advice {
+        Advice::If(condition, self.to_string())
+    }
+}
+
+/// The advice for a domU that executes on each of these hosts. All domains are paused first, so
+/// that nothing more is written. `recover` then says how to keep one of them.
+pub(crate) fn advice_to_pause_all<'a>(
+    domu: &DomuName,
+    ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
+) -> Vec<Advice> {
+    let pause =
+        |(host, tool): (&HostName, Toolstack)| Advice::Fix(format!("{tool} pause {domu}")).on(host);
+    let mut advice: Vec<Advice> = ends.map(pause).collect();
+    advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
+    advice
+}

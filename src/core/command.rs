@@ -2,8 +2,6 @@
 //!
 //! The `Display` of [`OwnCommand`] has the exact words of each.
 
-use crate::core::advice::Advice;
-use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use std::fmt;
 
@@ -89,21 +87,6 @@ impl<'a> OwnCommand<'a> {
             dead: &[],
             reason: None,
         }
-    }
-
-    /// Advises this command as a fix that can be pasted without judgement.
-    pub(crate) fn as_fix(self) -> Advice {
-        Advice::Fix(self.to_string())
-    }
-
-    /// Advises this command as one that shows more and changes nothing.
-    pub(crate) fn as_see(self) -> Advice {
-        Advice::See(self.to_string())
-    }
-
-    /// Advises this command under a condition that the operator must check.
-    pub(crate) fn as_fix_if(self, condition: Message) -> Advice {
-        Advice::If(condition, self.to_string())
     }
 }
 

@@ -2,8 +2,6 @@
 //!
 //! Only this file knows which release has brought what. Everything else asks for an [`Ability`].
 
-use crate::core::snapshot::DomuSnapshot;
-
 /// The release of xen-drbd on a host, as far as it makes a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
@@ -112,20 +110,6 @@ impl PeerCapabilities {
 
     pub(crate) fn is_keyless(self) -> bool {
         self.send_method == SendMethod::Keyless
-    }
-}
-
-impl DomuSnapshot {
-    /// The capabilities of the host that this snapshot is from.
-    pub(crate) fn capabilities(&self) -> PeerCapabilities {
-        PeerCapabilities {
-            release: Release::from_version(&self.version),
-            send_method: if self.has_no_key {
-                SendMethod::Keyless
-            } else {
-                SendMethod::WithKey
-            },
-        }
     }
 }
 

@@ -16,8 +16,8 @@
 //! note about itself is promoted only if its peer answers that the data there is outdated or
 //! inconsistent.
 
+use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
-use crate::core::fleet::links;
 use crate::core::names::HostName;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -7,8 +7,8 @@
 //!
 //! Two options are our own, and are not passed on: `--ignore CHECK` and `--max-pause TIME`.
 
+use crate::core::check::Check;
 use crate::core::message::Message;
-use crate::core::migration::precheck::Check;
 use crate::core::pause::MaxPause;
 use crate::core::xen::Toolstack;
 use crate::msg;

@@ -193,3 +193,15 @@ pub struct DomainDisk {
     /// The domain that provides the disk, if it is not Domain-0.
     pub backend_domain: Option<String>,
 }
+
+/// Whether version `a` is older than `b`, by the first two numbers. An unknown version is empty,
+/// and counts as older than any known one.
+pub(crate) fn is_older_xen(a: &str, b: &str) -> bool {
+    let numbers = |v: &str| {
+        v.split(['.', '-', '+'])
+            .map_while(|n| n.parse::<u32>().ok())
+            .take(2)
+            .collect::<Vec<_>>()
+    };
+    numbers(a) < numbers(b)
+}

@@ -1,9 +1,8 @@
 //! Runs the queries and commands against a [`FakeSystem`] with recorded output.
 
 use super::*;
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
-use crate::core::drbd::{Connection, Fencing, Role};
-use crate::core::drbd::{UNNAMED_PEER, testing as fixtures};
+use crate::core::drbd::{Connection, Fencing, Role, UNNAMED_PEER, testing as fixtures};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::drbd::testing::recorded;
 use crate::system::fake::FakeSystem;
 

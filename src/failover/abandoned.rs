@@ -7,9 +7,9 @@
 use crate::core::contact::Ability;
 use crate::core::dead_host::DeadHost;
 use crate::core::fleet::Domu;
-use crate::core::lifecycle::notes::AbandonedData;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::notes::AbandonedData;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::host::context::Context;
 use crate::host::store::domu_notes;
 use crate::msg;

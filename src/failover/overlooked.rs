@@ -7,13 +7,13 @@
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::notes::StopMark;
+use crate::core::replication::connect;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostStateCache;
 use crate::host::placement;

@@ -9,8 +9,9 @@
 
 use super::declare::save_declaration;
 use super::whole_host;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::failover::Declaration;
-use crate::core::fleet::{Domu, DrbdLink, Fleet, Orphans};
+use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::fleet::own_inventory;

@@ -16,8 +16,9 @@
 //! not be enough for a start.
 
 use crate::core::drbd::Role;
+use crate::core::drbd::links::resource_connected_to;
 use crate::core::failover::{FailoverPlan, is_recent_probe};
-use crate::core::fleet::{Fleet, resource_connected_to};
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::host::observe::inspect::DrbdState;

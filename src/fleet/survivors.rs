@@ -14,7 +14,7 @@
 
 use crate::core::absence::{AbsentPeer, SurvivorView};
 use crate::core::dead_host::{BitmapUuids, DeadHost};
-use crate::core::fleet::links;
+use crate::core::drbd::links::links;
 use crate::core::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, rewritten_uuids};

@@ -8,9 +8,9 @@
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
-use crate::core::storage::{DiskKind, MappingFault, all_resources_of};
+use crate::core::storage::{DiskKind, DiskSnapshot, MappingFault, all_resources_of};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;

@@ -9,12 +9,12 @@ use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
+use crate::core::domu_list::volume_missing_from_config;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{domain_name_kind, own_resources_of};
-use crate::core::standby::volumes;
+use crate::core::snapshot::domain_name_kind;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
-use crate::core::storage::{all_resources_of, shared_resources_of};
+use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::xen::Domain;
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
@@ -172,7 +172,7 @@ impl<'a> WantedStart<'a> {
     fn other_volume_doubt(self, system: &dyn System, host_state: &HostState) -> Option<DiskDoubt> {
         let in_config = volumes::written_shared_volumes(&self.planned.disks);
         let lists = host_state.received_lists(system);
-        let missing = volumes::volume_missing_from_config(lists, &self.planned.domu, &in_config)?;
+        let missing = volume_missing_from_config(lists, &self.planned.domu, &in_config)?;
         Some(DiskDoubt::OtherVolume(missing.path.clone()))
     }
 

@@ -6,11 +6,11 @@
 
 use crate::core::exit::{Exit, Failure};
 use crate::core::history::Operation;
+use crate::core::lifecycle::events::{PlacementEvent, PlacementWrite};
 use crate::core::lifecycle::permission::permit;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::placement::events::{PlacementEvent, PlacementWrite};
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;

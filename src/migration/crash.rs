@@ -4,8 +4,7 @@
 use crate::core::advice::Advice;
 use crate::core::event::Event;
 use crate::core::migration::arrival::has_crashed;
-use crate::core::needs::known_to_differ_in_cpu;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, known_to_differ_in_cpu};
 use crate::host::context::Context;
 use crate::msg;
 use std::time::Duration;

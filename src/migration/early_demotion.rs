@@ -6,7 +6,8 @@
 //! xl also prints nothing during that time, so [`silence_limit_while_freeing`] allows for it.
 
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DomuSnapshot, Promoter, own_resources_of};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::{Promoter, own_resources_of};
 use crate::drbd;
 use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
 use crate::xen::migrate_log::TARGET_RUNS_LINE;

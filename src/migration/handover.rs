@@ -9,7 +9,7 @@
 use crate::core::drbd::Replica;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::storage::shared::check_handover;
+use crate::core::replication::shared::check_handover;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::msg;

@@ -4,14 +4,14 @@
 //! moves the record to the new host. It also tells where the domU may migrate, since its table
 //! entry is on the dead home.
 //!
-//! `core::placement::events` decides which records change, and `host::placement` writes them.
+//! `core::lifecycle::events` decides which records change, and `host::placement` writes them.
 
 use crate::core::exit::CommandResult;
 use crate::core::fleet::Domu;
+use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;
 use crate::core::names::{DomuName, HostName};
-use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};

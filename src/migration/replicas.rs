@@ -1,5 +1,5 @@
 //! Compares the connected replicas of a domU that has three or more, and resyncs those that
-//! disagree. [`crate::core::drbd::mismatch`] decides which replica may be resynced from which.
+//! disagree. [`crate::core::replication::mismatch`] decides which replica may be resynced from which.
 //!
 //! With three or more disks, DRBD 9 can show two connected replicas as being in order although they
 //! disagree. Such a *mismatch* is of two kinds: the replicas have different data generations (the
@@ -7,13 +7,13 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::drbd::{Disk, Replica};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
 use crate::host::context::Context;

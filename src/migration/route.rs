@@ -4,10 +4,11 @@
 use crate::cli::migrate::MigrateArgs;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::migrate_options::CheckedOptions;
 use crate::core::migrate_tab;
-use crate::core::migration::precheck::{Check, Objection};
+use crate::core::migration::precheck::Objection;
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::right_host::WayThroughHome;

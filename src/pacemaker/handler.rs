@@ -8,10 +8,10 @@
 //! `fence-peer` writes one about the lost peer, and `after-resync-target` removes obsolete ones.
 
 use crate::cli::drbd_handler::DrbdEvent;
+use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::drbd::{Fencing, Role};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::fencing::{FenceExit, FenceStep, LostPeer, next_step};
-use crate::core::fleet::is_connected_to_partner;
 use crate::core::names::{HostName, ResourceName};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;

@@ -6,9 +6,9 @@
 //! started as in a failover. If all of them say over ssh that their data is unusable, it is started
 //! without them. Unlike an absent host, a missing peer need not have a disk.
 
+use crate::core::drbd::links::links;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
-use crate::core::fleet::links;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::start::StartCause;
 use crate::core::storage::all_resources_of;

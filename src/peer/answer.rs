@@ -5,13 +5,12 @@
 use super::release;
 use super::text::make_printable;
 use crate::core::absence::SurvivorView;
+use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::fencing::DataState;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::Message;
 use crate::core::names::HostName;
-use crate::core::needs::Details;
-use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
-use crate::core::standby::list::{ListReceipt, ListTransfer};
+use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
 use crate::core::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
 

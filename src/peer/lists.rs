@@ -3,9 +3,9 @@
 
 use super::{Answer, PeerError, RemoteHost};
 use crate::core::contact::{Ability, PeerCapabilities};
+use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::names::DomuName;
 use crate::core::protocol::RequestKind;
-use crate::core::standby::list::{ListReceipt, ListTransfer};
 use crate::system::{Call, CallError, Input, Output};
 
 /// The time limit for sending a list.

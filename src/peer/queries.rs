@@ -6,9 +6,8 @@ use super::{Answer, DomuAndResources, PeerError, Pong, RemoteHost, retry};
 use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol::{self, RequestKind};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
 use crate::system::{Call, CallError, Output};
 
 impl RemoteHost<'_> {

@@ -8,15 +8,15 @@
 
 use crate::core::asked::IfRequested;
 use crate::core::contact::Ability;
+use crate::core::domu_list::MAX_LIST_BYTES;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
-use crate::core::lifecycle::notes::ReceivedConfig;
+use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit_config;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::placement::events::PlacementEvent;
+use crate::core::notes::ReceivedConfig;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::standby::list::MAX_LIST_BYTES;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect;

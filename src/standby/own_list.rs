@@ -5,18 +5,17 @@
 //! tell a missing file from an unreadable one, so that an error does not look like a removal.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
+use crate::core::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::{Home, Placement, Whereabouts};
 use crate::core::protocol::hex;
-use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
-use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
-use crate::core::standby::volumes::written_shared_volumes;
-use crate::core::storage::all_resources_of;
+use crate::core::storage::volumes::written_shared_volumes;
+use crate::core::storage::{DiskSnapshot, all_resources_of};
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{autostart_files, domu_lists};

@@ -7,14 +7,14 @@
 //! its digest. It tells the next sync whether another transfer is *due*.
 
 use super::{copies, own_list};
+use crate::core::domu_list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::drbd::ResourceConfig;
+use crate::core::drbd::links::links;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::fleet::links;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::protocol::hex;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
-use crate::core::standby::list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;

@@ -78,6 +78,75 @@ fn no_import_points_upward() {
 }
 
 #[test]
+fn no_module_of_core_imports_a_later_one() {
+    let order = order_of_core();
+    let place = |module: &str| order.iter().position(|name| name == module);
+    let mut modules = BTreeSet::new();
+    let mut wrong = Vec::new();
+    for (file, text) in sources() {
+        let Some(path) = file.strip_prefix("src/core/") else {
+            continue;
+        };
+        // Tests, and the builders of their data, may use anything.
+        if path == "mod.rs" || path.ends_with("tests.rs") || path.ends_with("/testing.rs") {
+            continue;
+        }
+        let module = path.split(['/', '.']).next().unwrap_or_default();
+        modules.insert(module.to_string());
+        for other in core_modules_imported(path, tests_cut(&text)) {
+            if place(&other).is_none_or(|at| Some(at) > place(module)) {
+                wrong.push(format!("{file}: {module} imports {other}"));
+            }
+        }
+    }
+    assert_eq!(modules, order.iter().cloned().collect());
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn imports_within_core_are_seen_however_they_are_written() {
+    let found = |path, text| Vec::from_iter(core_modules_imported(path, text));
+    let text = "use crate::core::{drbd::{Role, Disk}, xen};\nuse crate::{core::fleet, msg};";
+    assert_eq!(found("start/gate.rs", text), ["drbd", "fleet", "xen"]);
+    let text = "use super::names;\nuse super::super::{fleet, xen};";
+    assert_eq!(found("start/gate.rs", text), ["fleet", "xen"]);
+    assert_eq!(found("start/gate/mod.rs", text), ["fleet", "xen"]);
+    assert_eq!(found("start/mod.rs", "use super::names;"), ["names"]);
+    assert!(found("start/gate/facts.rs", text).is_empty());
+}
+
+/// The modules of `core`, as the table in docs/architecture.md has them.
+fn order_of_core() -> Vec<String> {
+    let page = read("docs/architecture.md");
+    let (_, section) = page
+        .split_once("## The order of `core`")
+        .expect("a heading");
+    let mut order = Vec::new();
+    for line in section.lines().take_while(|line| !line.starts_with("## ")) {
+        if line.starts_with('|') {
+            order.extend(line.split('`').skip(1).step_by(2).map(String::from));
+        }
+    }
+    order
+}
+
+/// The modules of `core` that a file names. `path` is that of the file below `src/core`.
+fn core_modules_imported(path: &str, text: &str) -> BTreeSet<String> {
+    let code: String = code_lines(text).flat_map(|line| [line, "\n"]).collect();
+    let depth = path.trim_end_matches("/mod.rs").split('/').count();
+    let mut modules = BTreeSet::new();
+    for mark in ["core::".to_string(), "super::".repeat(depth)] {
+        for (at, _) in code.match_indices(&mark) {
+            let rest = &code[at + mark.len()..];
+            if !code[..at].ends_with("super::") && !rest.starts_with("super::") {
+                modules.extend(names_at_the_front(rest));
+            }
+        }
+    }
+    modules
+}
+
+#[test]
 fn batch_and_autostart_have_no_circle_of_imports() {
     for folder in ["batch", "autostart"] {
         let mut imports: BTreeMap<String, String> = BTreeMap::new();

@@ -5,9 +5,9 @@
 //! Nothing is printed here. A domU that is left out for a problem is reported by `visitors`.
 
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::fleet::{Domu, Fleet, Problem};
 use crate::core::names::{DomuName, HostName};
+use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;

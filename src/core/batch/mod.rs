@@ -25,8 +25,9 @@ use crate::core::action::Step;
 use crate::core::advice::Advice;
 use crate::core::batch::placement::{MemoryDemand, MemoryOnHost};
 use crate::core::batch::queue::Queues;
+use crate::core::check::Check;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{Check, Objection};
+use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use crate::msg;
 

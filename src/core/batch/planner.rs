@@ -8,10 +8,11 @@
 
 use super::deadline::MigrationSpeeds;
 use super::{BatchPlan, BlockedDomu, Drawbacks, PlacementRequest, Target, TargetOption};
-use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::check::Check;
+use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ impl Planner {
         // `--ignore memory` in the table is for this domU alone, which then needs none. On the
         // command line it is for all domUs: see `note_free_memory`.
         let from_command_line: &[Check] = &[];
-        let ignored_by_table = precheck::ignored_checks(source, Some(target), from_command_line);
+        let ignored_by_table = ignored_checks(source, Some(target), from_command_line);
         let needed_mib = if ignored_by_table.contains(&Check::Memory) {
             0
         } else {

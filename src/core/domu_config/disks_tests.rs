@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::Options;
 use crate::core::migration::testing;
-use crate::core::snapshot::{DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskSnapshot, own_resources_of};
 
 fn res(name: &str) -> ResourceName {
     name.parse().unwrap()

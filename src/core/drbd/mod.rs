@@ -6,19 +6,15 @@
 //!
 //! The enums for DRBD's own words, such as [`Role`] and [`Disk`], are in `states`.
 
-pub(crate) mod connect;
 pub mod generation;
-pub(crate) mod mismatch;
-mod options;
+pub mod links;
 pub(crate) mod policies;
 mod replica;
 mod resource_config;
 mod states;
 #[cfg(test)]
 pub(crate) mod testing;
-pub(crate) mod verify;
 
-pub(crate) use options::OptionChange;
 pub(crate) use replica::UNNAMED_PEER;
 pub use replica::{Peer, PeerVolume, Replica, Volume};
 pub(crate) use resource_config::NO_DISK;

@@ -1,12 +1,9 @@
 //! A resource as drbd.conf defines it, and what of that the kernel lacks. "The file" always means
 //! drbd.conf.
 
-use crate::core::advice::Advice;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Options, Peer, Protocol, Replica, connect};
-use crate::core::message::Message;
+use crate::core::drbd::{Options, Peer, Protocol, Replica};
 use crate::core::names::{HostName, ResourceName, join};
-use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -94,7 +91,7 @@ impl ResourceConfig {
     }
 
     /// The `after-sb` policies of each connection.
-    pub(super) fn policies(&self) -> impl Iterator<Item = &SplitBrainPolicies> {
+    pub(crate) fn policies(&self) -> impl Iterator<Item = &SplitBrainPolicies> {
         self.peers.iter().map(|peer| &peer.policies)
     }
 
@@ -168,47 +165,12 @@ impl ResourceConfig {
             .collect()
     }
 
-    /// Describes what the kernel lacks of the resource in drbd.conf, with the fix if there is one.
-    /// Only the first of these is reported: a line of DRBD's output that was not understood,
-    /// missing peers, missing volumes.
-    pub fn describe_missing_in_kernel(
-        &self,
-        replica: &Replica,
-    ) -> Option<(Message, Option<Advice>)> {
-        let name = &replica.resource;
-        if let Some(line) = &replica.unrecognized_line {
-            let what = msg!("DRBD {} reports something unknown: {}", name, line);
-            return Some((what, None));
-        }
-        let adjust = || {
-            let fix = Advice::Fix(format!("drbdadm adjust {name}"));
-            Some(connect::guard_adjust_advice(fix, Some(self), Some(replica)))
-        };
-        let (unknown_to_kernel, without_connection): (Vec<_>, Vec<_>) = self
-            .peers_missing_in_kernel(replica)
-            .into_iter()
-            .partition(|peer| peer.has_connection);
-        let names_of =
-            |peers: Vec<&ConfiguredPeer>| join(peers.iter().map(|p| p.display_name()), ", ");
-        let volumes = self.volumes_missing_in_kernel(replica);
-        if !unknown_to_kernel.is_empty() {
-            let what = msg!(
-                "DRBD {} does not know {} yet",
-                name,
-                names_of(unknown_to_kernel)
-            );
-            Some((what, adjust()))
-        } else if !without_connection.is_empty() {
-            let peers = names_of(without_connection);
-            let what = msg!("drbd.conf does not connect {} to {}", name, peers);
-            Some((what, None))
-        } else if !volumes.is_empty() {
-            let numbers = join(volumes.iter().map(|v| v.number), ", ");
-            let what = msg!("DRBD {} has no volume {} yet", name, numbers);
-            Some((what, adjust()))
-        } else {
-            None
-        }
+    /// Whether the kernel shows all peers and volumes of drbd.conf, and nothing that was not
+    /// understood.
+    pub(crate) fn is_all_in_kernel(&self, replica: &Replica) -> bool {
+        replica.unrecognized_line.is_none()
+            && self.peers_missing_in_kernel(replica).is_empty()
+            && self.volumes_missing_in_kernel(replica).is_empty()
     }
 
     /// The devices, for a command: `/dev/drbd0 /dev/drbd1`.

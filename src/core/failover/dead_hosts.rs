@@ -18,11 +18,12 @@ use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
 use crate::core::advice::Advice;
 use crate::core::drbd::ResourceConfig;
-use crate::core::drbd::connect;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet, NoAnswerKind};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::replication::connect;
 use crate::msg;
 
 /// The hosts that must be dead for the failover of one domU.

@@ -13,10 +13,11 @@
 
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet, Orphans};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::inventory::ConfigSummary;
+use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
-use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,7 +5,8 @@
 
 use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
-use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::Permit;

@@ -5,10 +5,10 @@
 //! to the other hosts of the resource, whether they are up or not.
 
 use super::hosts::AnswerStatus;
-use super::links::DrbdLink;
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replication};
 use crate::core::names::HostName;
 

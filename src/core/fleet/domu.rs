@@ -5,12 +5,12 @@
 //! answered may have it.
 
 use super::hosts::{AnswerStatus, Fleet};
-use super::links::DrbdLink;
 use super::location::Location;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
-use crate::core::lifecycle::notes::StopMark;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{DomuName, HostName};
+use crate::core::notes::StopMark;
 use crate::core::placement::{Home, Placement};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StateEntry};

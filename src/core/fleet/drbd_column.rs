@@ -5,8 +5,8 @@
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::resync::is_resyncing;
-use super::write_reach::WriteReach;
 use crate::core::drbd::{Disk, Role};
+use crate::core::replication::write_reach::WriteReach;
 use crate::core::table_cell::{Color, TableCell};
 use crate::msg;
 

@@ -1,7 +1,7 @@
 //! Why a domU would stay down after the death of a host: the reasons, with their warnings and
 //! advice.
 //!
-//! `rehearsal.rs` finds them in advance, by planning a `failover ALL` as if one host had died. The
+//! `rehearsal/` finds them in advance, by planning a `failover ALL` as if one host had died. The
 //! *dying host* is that host. The *standby* is the one of the remaining hosts that would start the
 //! domU.
 
@@ -11,8 +11,8 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::network::LostUplink;
 use crate::core::settings::{ACCEPT_LOW_MEMORY, SettingsFile};
-use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::selection::SkipReason;
+use crate::core::storage::DiskSnapshot;
 use crate::msg;
 
 /// A domU that would hang after the death of a host, or that a failover would not bring back.

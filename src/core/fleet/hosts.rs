@@ -16,7 +16,7 @@ use crate::core::advice::Advice;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, add_host, join};
+use crate::core::names::{HostName, join};
 use crate::core::similar::did_you_mean;
 use crate::msg;
 use std::collections::HashSet;
@@ -262,33 +262,6 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
         .collect();
     inventory.replicas.extend(down);
     inventory
-}
-
-/// The hosts that must be asked to find the domUs of this inventory: those of its state file, and
-/// those that may use one of its disks.
-pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    for entry in &inventory.state_entries {
-        add_host(&mut hosts, &entry.host);
-    }
-    // The peers that the kernel shows, unless it shows them as Secondary.
-    for link in inventory.links() {
-        let is_in_kernel = link.peer.is_some();
-        let peer_may_be_primary = is_in_kernel && !link.is_secondary();
-        if peer_may_be_primary {
-            for host in &link.hosts {
-                add_host(&mut hosts, host);
-            }
-        }
-    }
-    // The peers that drbd.conf names and whose role is unknown, as when the resource is down.
-    // One without a host name cannot be asked.
-    for (_resource, host) in &inventory.peers_not_shown_by_kernel {
-        if let Some(Ok(host)) = host.as_deref().map(str::parse) {
-            add_host(&mut hosts, &host);
-        }
-    }
-    hosts
 }
 
 /// The answer for a name that has led to another host than the one that was meant.

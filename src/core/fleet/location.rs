@@ -16,9 +16,9 @@
 pub(super) use super::domu::Domu;
 
 use super::hosts::AnswerStatus;
-use super::links::DrbdLink;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::Role;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::HostName;
 use crate::core::status_file::MigrationState;
 use crate::core::xen::Domain;

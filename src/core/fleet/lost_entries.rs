@@ -26,10 +26,10 @@
 use super::hosts::Fleet;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
+use crate::core::domu_list::DomuList;
 use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::delivery::problem_of_lost_starts_at_boot;
-use crate::core::standby::list::DomuList;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 use std::collections::BTreeSet;

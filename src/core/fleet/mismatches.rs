@@ -7,15 +7,16 @@
 //! 9 can show all disks as connected and in order, although one has an older *data generation* (its
 //! current UUID). That shows only when the generations that the hosts report are compared.
 
-use super::links::DrbdLink;
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
 use crate::core::advice::{Advice, Note};
 use crate::core::contact::Ability;
-use crate::core::drbd::mismatch::{self, HostReplica, ReplicaMismatch};
-use crate::core::drbd::{Peer, ResourceConfig, verify};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Peer, ResourceConfig};
 use crate::core::names::{HostName, ResourceName, unique};
+use crate::core::replication::mismatch::{self, HostReplica, ReplicaMismatch};
+use crate::core::replication::verify;
 use crate::msg;
 
 impl<'a> Domu<'a> {

@@ -7,7 +7,6 @@
 //! | question | answer | file |
 //! | --- | --- | --- |
 //! | which hosts have answered | [`AnswerStatus`] | `hosts.rs` |
-//! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host/` |
 //! | what all hosts have of it | [`Domu`] | `domu.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing/` |
@@ -18,9 +17,9 @@
 //! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
-//! | whether two Primaries have diverged | [`WriteReach`] | `write_reach.rs` |
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
+//! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
@@ -28,7 +27,7 @@
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | whether a host keeps its quorum without others | yes or no | `quorum.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans/` |
-//! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal.rs`; its words and advice: `failover_risk.rs` |
+//! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal/`; its words and advice: `failover_risk.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
@@ -41,7 +40,7 @@ mod domu;
 mod drbd_column;
 mod failover_risk;
 mod hosts;
-mod links;
+pub(crate) mod how_to_start;
 mod listing;
 mod location;
 mod lost_entries;
@@ -61,7 +60,6 @@ mod state_column;
 mod trail;
 mod unseen_hosts;
 mod uplinks;
-mod write_reach;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -72,10 +70,8 @@ pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::running_twice_warning;
 pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
-pub(crate) use hosts::{AnswerStatus, hosts_that_may_have_domus, mark_mistyped_hosts};
+pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
-pub use links::links;
-pub(crate) use links::{DrbdLink, is_connected_to_partner, resource_connected_to};
 pub(crate) use location::Location;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
@@ -87,4 +83,3 @@ pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Trail, TrailSources, third_primary};
-pub(crate) use write_reach::WriteReach;

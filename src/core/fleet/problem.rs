@@ -4,17 +4,17 @@
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
-use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::connect::ConnectRefusal;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
-use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lock_holder::LockHolder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::network::LostUplink;
+use crate::core::notes::AbandonedData;
+use crate::core::replication::connect::ConnectRefusal;
+use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::status_file::{Moment, StateEntry};
-use crate::core::storage::shared::SharedSplitBrain;
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
 

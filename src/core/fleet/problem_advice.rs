@@ -10,13 +10,12 @@
 //! Without it, that is the host on which the problem is seen, `self.host`.
 
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, advice_to_pause_all};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Suspension;
-use crate::core::drbd::connect;
 use crate::core::fleet::DomuOnHost;
-use crate::core::migration::by_hand::advice_to_pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::replication::connect;
 use crate::msg;
 
 impl Problem {

@@ -4,9 +4,9 @@
 //! * [`Domu::state_entry_correction`] corrects a state entry that names the wrong host. For
 //!   example, the entry says "away on beta", but the domU has since been started on gamma.
 
-use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::DomuOnHost;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::HostName;
 use crate::core::status_file::{MigrationState, StateEntry};
 

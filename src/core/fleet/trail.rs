@@ -8,7 +8,7 @@
 //!
 //! If neither of two hosts has the domU, [`third_primary`] tells where DRBD shows it instead.
 
-use super::links::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 

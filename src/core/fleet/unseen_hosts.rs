@@ -7,8 +7,8 @@
 
 use super::domu::Domu;
 use super::hosts::{AnswerStatus, Fleet, NoAnswer};
-use super::links::DrbdLink;
 use super::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{HostName, add_host, has_host};
 
 // The possible hosts.

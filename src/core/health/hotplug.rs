@@ -10,11 +10,14 @@
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::health::{Finding, HostFacts};
+use crate::core::inventory::xendomains::{
+    NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting,
+};
 use crate::core::inventory::{ConfigSummary, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
-use crate::core::snapshot::{DomuSnapshot, Promoter};
-use crate::core::xendomains::{NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::Promoter;
 use crate::msg;
 
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.

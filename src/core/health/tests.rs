@@ -682,7 +682,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     assert!(has_unreachable_peer(&found));
     // Nothing promotes a `phy:` disk on the peer then.
     fixture.health_here().snapshots[0].disks.to_mut()[0].promoter =
-        crate::core::snapshot::Promoter::Nobody;
+        crate::core::storage::Promoter::Nobody;
     let found = fixture.asked(Err(no_answer("no key", None)));
     assert!(
         found

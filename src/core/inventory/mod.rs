@@ -9,28 +9,33 @@
 //! This file also has [`Reachability`], the answer of a witness about a host that has sent no
 //! inventory, and [`domu_of`], which matches the domains of an inventory with their domUs.
 
+pub mod capacity;
+pub mod damage;
+mod links;
 mod merge;
+pub mod xendomains;
+
+pub(crate) use links::hosts_that_may_have_domus;
 
 use crate::core::advice::Advice;
-use crate::core::capacity::StartCapacity;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Release;
-use crate::core::damage::DamagedFile;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::domu_list::ReceivedLists;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
-use crate::core::fleet::hosts_that_may_have_domus;
-use crate::core::lifecycle::notes::{StopMark, Takeover};
+use crate::core::inventory::capacity::StartCapacity;
+use crate::core::inventory::damage::DamagedFile;
+use crate::core::inventory::xendomains::XendomainsSnapshot;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
-use crate::core::standby::list::ReceivedLists;
+use crate::core::notes::{StopMark, Takeover};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{Moment, StateEntry};
-use crate::core::storage::DiskUser;
+use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::stored_note::StoredNote;
 use crate::core::xen::{Domain, Toolstack};
-use crate::core::xendomains::XendomainsSnapshot;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -11,8 +11,8 @@ use crate::core::contact::Ability;
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
-use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, DomuSnapshot};
-use crate::core::storage::{DiskKind, writable_disks_only_in};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
+use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -55,17 +55,6 @@ fn readable_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
         .config
         .found()
         .filter(|config| config.read_error.is_none())
-}
-
-/// The disks in a host's config. `None`: the snapshot does not tell.
-pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
-    match snapshot.config_requirements() {
-        Some(requirements) => Some(&requirements.disks),
-        // An older release sends only `disks`. Those are the config's if the domU has no domain on
-        // that host, and otherwise the domain's.
-        None if snapshot.domains.is_empty() => snapshot.disks.known().map(Vec::as_slice),
-        None => None,
-    }
 }
 
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
@@ -156,20 +145,6 @@ pub(crate) fn lost_at_next_start(
         lost.push(msg!("{} MiB instead of {}", memory, configured));
     }
     (!lost.is_empty()).then(|| Message::join(lost, ", "))
-}
-
-/// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
-/// config lacks. The domU may have written to that disk since, and the copy may be all that shows
-/// where the newest data is. So such a copy must not be replaced.
-pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let (Some(disks_at_home), Some(disks_there)) = (config_disks(home), config_disks(there)) else {
-        return false;
-    };
-    there.takeover().is_some()
-        && there.config.found().is_some_and(ConfigSnapshot::is_copy)
-        && writable_disks_only_in(disks_there, disks_at_home)
-            .next()
-            .is_some()
 }
 
 /// What `check --sync` does about the config on a peer.
@@ -310,8 +285,8 @@ mod tests {
     use crate::core::asked::IfRequested;
     use crate::core::domu_config::CONFIG_COPIES_FOLDER;
     use crate::core::domu_config::settings::settings_of;
-    use crate::core::lifecycle::notes::{DomuNotes, ReceivedConfig};
     use crate::core::migration::testing::{disk, pair};
+    use crate::core::notes::{DomuNotes, ReceivedConfig};
     use crate::core::status_file::Moment;
 
     fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {

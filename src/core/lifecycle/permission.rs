@@ -4,25 +4,17 @@
 //! These are the requests behind `stop`, `start`, `forget`, a takeover and a cold move. The usual
 //! rule is that a peer may act only on a domU that [`belongs_to`] it.
 //!
-//! [`permit`] and [`permit_config`] run on the host that gets the request. [`refusal_to_boot`] and
-//! [`refusal_to_halt`] apply the same rules on the host that will ask, so that a cold move is
-//! refused before the domU is shut down.
+//! [`permit`] and [`permit_config`] run on the host that gets the request.
 //!
 //! `here` is the domU on the host that gets the request, and `peer` is the host that asks.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::fleet::DomuOnHost;
-use crate::core::lifecycle::notes::StopMark;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
-use crate::core::migration::Migration;
-use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::HostName;
+use crate::core::notes::StopMark;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
-use crate::core::status_file::StateEntry;
 use crate::msg;
 
 /// Checks that the peer may make this request, by what this host shows of the domU.
@@ -133,7 +125,7 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
 
 /// Whether the domU may be the peer's own: as far as this host can tell, the peer is its home, or
 /// runs it.
-fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The domU is on this host, so the peer does not run it. At home it is nobody else's. Elsewhere
     // it belongs to the hosts that may fetch it with `reverse`, such as the one that it came from.
     if !here.domains.is_empty() {
@@ -151,7 +143,7 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// Whether the domU may come from the peer in a cold move.
-fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     if here.is_kept_off() || !peer_has_all_resources(here, peer) {
         return false;
     }
@@ -173,76 +165,8 @@ fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     !own_entry_excludes(here, peer)
 }
 
-/// Why `target` would refuse to start the domU in a cold move from `source`.
-pub(crate) fn refusal_to_boot(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    migration: &Migration,
-) -> Option<Objection> {
-    let (domu, from, to) = (&source.domu, &source.host, &target.host);
-    // An older release applies its table to a visitor too, unlike `may_come_from`.
-    let is_refused_by_older_release = !target.capabilities().supports(Ability::ColdVisitWithEntry)
-        && own_entry_excludes(target, from);
-    let announced = target_after_announcement(source, target, migration);
-    if may_come_from(&announced, from) && !is_refused_by_older_release {
-        return None;
-    }
-    let what = msg!("{} would not start {} for {}", to, domu, from);
-    let advice = if peer_has_all_resources(target, from) {
-        msg!("Add {} to its entry on {}.", from, to)
-    } else {
-        msg!("Run the domU only on hosts that have its disks.")
-    };
-    Some(Objection::new(Check::Host, what, Advice::Do(advice)))
-}
-
-/// The target as it will be when it gets the request to start the domU: the move has been announced
-/// to it, so it has a state entry, and knows the domU's resources.
-fn target_after_announcement(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    migration: &Migration,
-) -> DomuSnapshot {
-    let (domu, from) = (&source.domu, &source.host);
-    let mut announced = target.clone();
-    // A target that has no config yet lists no replicas of the domU. Those that it has shown in its
-    // answer to the inquiry are added. Which of its two lists gets them makes no difference to
-    // `may_come_from`.
-    let inquired_replicas = target
-        .details()
-        .into_iter()
-        .flat_map(|details| &details.replicas);
-    announced.shared_replicas.extend(inquired_replicas.cloned());
-    announced.state_entry = Some(StateEntry {
-        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
-        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
-    });
-    announced
-}
-
-/// Why `source` would refuse to shut the domU down for a cold move that `target` asks for: it does
-/// not take the domU for the target's. The advice is to send it from the source instead.
-pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
-    if belongs_to(source, target) {
-        return None;
-    }
-    let what = msg!("{} has {} as its own", source.host, source.domu);
-    let command = format!(
-        "{} --cold",
-        OwnCommand::Migrate {
-            domu: &source.domu,
-            to: target
-        }
-    );
-    Some(Objection::new(
-        Check::Host,
-        what,
-        Advice::Fix(command).on(&source.host),
-    ))
-}
-
 /// Whether the table here has the domU as its own, and does not send it to the peer.
-fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h.same_host(peer));
     DomuOnHost::of(here).has_own_entry() && !entry_has_peer
 }
@@ -255,7 +179,7 @@ fn peer_has_all_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Whether drbd.conf names the peer in each of the domU's resources. Unlike [`peer_has_all_disks`],
 /// this is also true of a peer that is diskless.
-fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     let mut configs = here
         .all_replicas()
         .map(|resource| &resource.configured)
@@ -279,9 +203,9 @@ fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
 mod tests {
     use super::*;
     use crate::core::drbd::Role;
-    use crate::core::lifecycle::notes::{DomuNotes, StopMark};
-    use crate::core::lifecycle::request::DEFAULT_TIMEOUT;
     use crate::core::migration::testing::{self, copy, pair};
+    use crate::core::notes::{DomuNotes, StopMark};
+    use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
     use crate::core::snapshot::DomainNameKind;
     use crate::core::status_file::{Moment, StateEntry};
 

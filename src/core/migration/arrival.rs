@@ -11,8 +11,9 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::migration::cleanup;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, own_resources_of};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::storage::own_resources_of;
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 

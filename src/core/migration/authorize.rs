@@ -8,7 +8,7 @@
 
 use crate::core::action::Action;
 use crate::core::drbd::Role;
-use crate::core::fleet::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;

@@ -6,29 +6,15 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::migration::split_brain;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
-use crate::core::xen::Toolstack;
 use crate::msg;
 
 /// The advice to run `recover` afterwards, on either host.
 pub(crate) fn recover_afterwards(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("that is resolved"))
-}
-
-/// The advice for a domU that executes on each of these hosts. All domains are paused first, so
-/// that nothing more is written. `recover` then says how to keep one of them.
-pub(crate) fn advice_to_pause_all<'a>(
-    domu: &DomuName,
-    ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
-) -> Vec<Advice> {
-    let pause =
-        |(host, tool): (&HostName, Toolstack)| Advice::Fix(format!("{tool} pause {domu}")).on(host);
-    let mut advice: Vec<Advice> = ends.map(pause).collect();
-    advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
-    advice
 }
 
 /// The advice when both hosts have a domain under the plain name, and at most one executes.

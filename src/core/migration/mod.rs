@@ -13,9 +13,7 @@
 //!   decision.
 //! * [`reconnect`]: the split brains that need no person.
 //! * [`split_brain`] and [`by_hand`]: the commands for what a person has to decide.
-//! * [`thirds`]: what changes while a third replica is away.
 //! * [`authorize`]: which steps a peer may request here.
-//! * [`stream`]: finds the end of the memory stream.
 
 pub(crate) mod arrival;
 pub(crate) mod authorize;
@@ -28,16 +26,15 @@ pub(crate) mod receive_checks;
 pub(crate) mod reconnect;
 pub(crate) mod route;
 pub(crate) mod split_brain;
-pub mod stream;
 #[cfg(test)]
 pub(crate) mod testing;
-pub(crate) mod thirds;
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, Promoter, ResourceSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::xen::Toolstack;
+use crate::core::storage::Promoter;
+use crate::core::xen::{Toolstack, is_older_xen};
 use crate::msg;
 
 /// How the domU gets to the target.
@@ -211,16 +208,6 @@ impl Migration {
     }
 }
 
-impl DomuSnapshot {
-    /// The names of the domU's own resources that match. For the modules of this folder.
-    fn resources_where(&self, matches: impl Fn(&ResourceSnapshot) -> bool) -> Vec<ResourceName> {
-        let replicas = self.replicas.iter().filter(|resource| matches(resource));
-        replicas
-            .map(|resource| resource.replica.resource.clone())
-            .collect()
-    }
-}
-
 /// Says why this entry of the state file needs a `recover`.
 pub(crate) fn describe_unfinished(entry: &StateEntry) -> Message {
     if entry.state.is_in_flight() {
@@ -246,16 +233,4 @@ fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &Resou
         disks.any(|d| d.resource.as_ref() == Some(resource) && d.promoter == Promoter::Nobody)
     };
     here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && needs_migrate2())
-}
-
-/// Whether version `a` is older than `b`, by the first two numbers. An unknown version is empty,
-/// and counts as older than any known one.
-pub(crate) fn is_older_xen(a: &str, b: &str) -> bool {
-    let numbers = |v: &str| {
-        v.split(['.', '-', '+'])
-            .map_while(|n| n.parse::<u32>().ok())
-            .take(2)
-            .collect::<Vec<_>>()
-    };
-    numbers(a) < numbers(b)
 }

@@ -18,10 +18,9 @@ use crate::core::contact::Ability;
 use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{
-    DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, own_resources_of,
-};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
 use crate::core::xen::Toolstack;
 
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
@@ -164,7 +163,7 @@ fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVers
 
 /// The steps of a cold move before the shutdown: the target, and then the source, disconnect from
 /// the absent third hosts of these resources. Such a host could otherwise connect while no host is
-/// Primary, and start the domU. See [`thirds`](crate::core::migration::thirds).
+/// Primary, and start the domU. See [`thirds`](crate::core::replication::thirds).
 pub(crate) fn steps_to_disconnect_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
     let actions = with_absent_thirds
         .iter()

@@ -5,10 +5,10 @@
 //! attached disk after the demotion. After a crash DRBD also marks blocks that were not written, so
 //! then the choice is left to a person.
 
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
-use crate::core::drbd::{Disk, Peer};
+use crate::core::drbd::Disk;
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
 /// A split brain that can be ended without a person.
@@ -149,25 +149,6 @@ pub(crate) fn has_nothing_to_lose(
 ) -> bool {
     let taker_end = LinkEnd::from_snapshot(&taker.host, replica, replica.peer_towards(keeper));
     taker.domains.is_empty() && taker.read_errors.is_empty() && !taker_end.may_have_changes()
-}
-
-impl ResourceSnapshot {
-    /// The connection to that host. `None` unless it is certain which connection leads there.
-    pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
-        // These are the links that are known to lead there, or all links if none is.
-        let candidates = self.links_towards(host);
-        let [link] = &candidates[..] else {
-            return None;
-        };
-        // DRBD 8 has only one connection, without a name, so that is always the right one.
-        let leads_elsewhere = link.has_connection_name() && !link.may_lead_to(host);
-        if leads_elsewhere { None } else { link.peer }
-    }
-
-    /// How much was written here without that host, in KiB.
-    pub(crate) fn kib_written_without(&self, host: &HostName) -> Option<u64> {
-        self.replica.kib_written_without(self.peer_towards(host)?)
-    }
 }
 
 #[cfg(test)]

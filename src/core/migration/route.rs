@@ -9,8 +9,9 @@ use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{HostName, add_host};
-use crate::core::snapshot::{DomuSnapshot, own_resources_of};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::storage::own_resources_of;
 use crate::core::xen::Toolstack;
 
 /// The hosts to which a domU may migrate.

@@ -9,6 +9,7 @@ use crate::core::migration::Migration;
 use crate::core::names::join;
 use crate::core::snapshot::*;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::core::xen::*;
 
 pub(crate) use crate::core::drbd::testing::volume;

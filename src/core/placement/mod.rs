@@ -4,21 +4,19 @@
 //! The files of one host are its [`HostRecords`]: the table, the state file, the config, the stop
 //! mark, the takeover, and the lists that hosts send to their standbys. [`Placement::resolve`]
 //! derives the placement from the records of one or more hosts, and [`boot`] the part of it that
-//! concerns the start at boot. [`events::changes`] says what an event changes in the files, and
+//! concerns the start at boot. `lifecycle::events` says what an event changes in the files, and
 //! `host/placement` writes these changes.
 
 mod boot;
-pub(crate) mod events;
 mod records;
-mod takeover;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use records::HostRecords;
 
-use crate::core::lifecycle::notes::{self, StopMark};
+use crate::core::domu_list::ListedDomu;
 use crate::core::names::HostName;
-use crate::core::standby::list::ListedDomu;
+use crate::core::notes::{self, StopMark};
 use crate::core::status_file::MigrationState;
 
 /// What the files of the hosts that were asked say about a domU. "Here" is the host that has asked.

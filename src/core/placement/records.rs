@@ -2,9 +2,9 @@
 //! the records of one host, or of all that have answered.
 
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::lifecycle::notes::{StopMark, Takeover};
+use crate::core::domu_list::ListedDomu;
 use crate::core::names::{HostName, has_host};
-use crate::core::standby::list::ListedDomu;
+use crate::core::notes::{StopMark, Takeover};
 use crate::core::status_file::StateEntry;
 
 /// What the files of one host say about one domU.

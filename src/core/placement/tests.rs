@@ -1,8 +1,8 @@
-use super::events::{OperatorCommand, PlacementEvent, PlacementWrite, changes};
 use super::*;
 use crate::core::fleet::Fleet;
 use crate::core::fleet::testing::{TestHosts, host, web};
-use crate::core::lifecycle::notes::Takeover;
+use crate::core::lifecycle::events::{OperatorCommand, PlacementEvent, PlacementWrite, changes};
+use crate::core::notes::Takeover;
 use crate::core::status_file::Moment;
 
 fn trio() -> TestHosts {

@@ -21,6 +21,7 @@
 mod details;
 mod encoding;
 mod error_texts;
+pub(crate) mod lifecycle;
 mod parsing;
 mod receive;
 mod writing;
@@ -38,9 +39,9 @@ pub(crate) use writing::scope_word;
 use crate::core::absence::SurvivorView;
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::inventory::InventoryScope;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::needs::Inquiry;
+use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::snapshot::Inquiry;
 
 /// The longest request without a config.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;

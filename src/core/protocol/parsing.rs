@@ -11,8 +11,8 @@ use super::{
 use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::inventory::InventoryScope;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::PROTOCOL;
 use std::str::FromStr;
 

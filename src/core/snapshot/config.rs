@@ -3,12 +3,10 @@
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::lifecycle::configs;
 use crate::core::names::{ResourceName, join, unique};
 use crate::core::needs::Needs;
-use crate::core::snapshot::{
-    DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, own_resources_of,
-};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of, writable_disks_only_in};
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 
@@ -100,7 +98,7 @@ impl DomuSnapshot {
             && has_disks
             // `there` may have taken the domU over, with a copy that names a disk which the config
             // here lacks. That copy may be all that shows where the newest data is, so it stays.
-            && !configs::has_other_disks_in_copy(self, there)
+            && !has_other_disks_in_copy(self, there)
     }
 
     /// The shell command with which the operator can create the domU.
@@ -116,4 +114,29 @@ impl DomuSnapshot {
         let config = config.map_or("its config file", |c| c.path.as_str());
         format!("{}{} create {config}", join(promote, ""), self.toolstack)
     }
+}
+
+/// The disks in a host's config. `None`: the snapshot does not tell.
+pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
+    match snapshot.config_requirements() {
+        Some(requirements) => Some(&requirements.disks),
+        // An older release sends only `disks`. Those are the config's if the domU has no domain on
+        // that host, and otherwise the domain's.
+        None if snapshot.domains.is_empty() => snapshot.disks.known().map(Vec::as_slice),
+        None => None,
+    }
+}
+
+/// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
+/// config lacks. The domU may have written to that disk since, and the copy may be all that shows
+/// where the newest data is. So such a copy must not be replaced.
+pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    let (Some(disks_at_home), Some(disks_there)) = (config_disks(home), config_disks(there)) else {
+        return false;
+    };
+    there.takeover().is_some()
+        && there.config.found().is_some_and(ConfigSnapshot::is_copy)
+        && writable_disks_only_in(disks_there, disks_at_home)
+            .next()
+            .is_some()
 }

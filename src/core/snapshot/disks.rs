@@ -1,58 +1,16 @@
 //! The disks of a domU on one host, and the DRBD resources below them.
 
 use crate::core::advice::Advice;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Options, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Options, Peer, Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{self, DiskStack};
+use crate::core::storage::{self, DiskSnapshot};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// One disk of a domU, and what lies below it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskSnapshot {
-    /// The disk's name in the guest, such as `xvda`.
-    pub vdev: String,
-    /// A device, a file or a resource, as the config has it.
-    pub target: String,
-    /// The DRBD resource that the disk itself is. `None`: it is no DRBD device, though it may lie
-    /// on one. [`DiskSnapshot::kind`] tells these cases apart, so decisions go by that.
-    pub resource: Option<ResourceName>,
-    /// The layers down to DRBD, for a disk that does not name a DRBD device but leads to one, such
-    /// as a logical volume on top of DRBD.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stack: Option<DiskStack>,
-    /// If its path does not exist: the shared resources on which it may appear once they are ready.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub may_be_on: Vec<ResourceName>,
-    pub promoter: Promoter,
-    pub writable: bool,
-    pub cdrom: bool,
-}
-
-/// What promotes a resource when a domU starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Promoter {
-    /// The hotplug script `block-drbd`.
-    #[serde(rename = "script")]
-    HotplugScript,
-    /// DRBD 9 itself, when the device is opened (`auto-promote`).
-    #[serde(rename = "opening")]
-    AutoPromote,
-    /// Neither of them, so this program must do it.
-    Nobody,
-}
-
-/// The resources of these disks, each once, in their order.
-pub fn own_resources_of<'a>(
-    disks: impl IntoIterator<Item = &'a DiskSnapshot>,
-) -> Vec<&'a ResourceName> {
-    unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
-}
 
 /// One DRBD resource of the domU, as the kernel shows it and as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,8 +31,47 @@ pub struct ResourceSnapshot {
 }
 
 impl ResourceSnapshot {
+    pub fn links(&self) -> Vec<DrbdLink<'_>> {
+        links(&self.replica, Some(&self.configured))
+    }
+
+    /// The connections to that host. If none is known to lead there, any of them may: the table
+    /// can have the host under another name than drbd.conf.
+    pub(crate) fn links_towards(&self, host: &HostName) -> Vec<DrbdLink<'_>> {
+        let mut links = self.links();
+        links.retain(|link| link.peer.is_some());
+        if links.iter().any(|link| link.leads_to(host)) {
+            links.retain(|link| link.leads_to(host));
+        }
+        links
+    }
+
+    /// Whether the resource is up, but not connected to that host. The kernel may have no
+    /// connection for it at all.
+    pub(super) fn is_cut_off_from(&self, host: &HostName) -> bool {
+        let links = self.links_towards(host);
+        self.replica.is_up() && (links.is_empty() || !links.iter().all(DrbdLink::is_connected))
+    }
+
+    /// The connection to that host. `None` unless it is certain which connection leads there.
+    pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
+        // These are the links that are known to lead there, or all links if none is.
+        let candidates = self.links_towards(host);
+        let [link] = &candidates[..] else {
+            return None;
+        };
+        // DRBD 8 has only one connection, without a name, so that is always the right one.
+        let leads_elsewhere = link.has_connection_name() && !link.may_lead_to(host);
+        if leads_elsewhere { None } else { link.peer }
+    }
+
+    /// How much was written here without that host, in KiB.
+    pub(crate) fn kib_written_without(&self, host: &HostName) -> Option<u64> {
+        self.replica.kib_written_without(self.peer_towards(host)?)
+    }
+
     /// The connected hosts with a disk, if the resource has three or more disks. Only then can two
-    /// connected disks disagree although DRBD does not show it ([`crate::core::drbd::mismatch`]).
+    /// connected disks disagree although DRBD does not show it ([`crate::core::replication::mismatch`]).
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
         if !self.configured.has_three_disks() {
             return Vec::new();
@@ -96,10 +93,7 @@ impl ResourceSnapshot {
         let replica = &self.replica;
         replica.is_connected()
             && replica.peers.iter().all(|p| p.role == Role::Secondary)
-            && self
-                .configured
-                .describe_missing_in_kernel(replica)
-                .is_none()
+            && self.configured.is_all_in_kernel(replica)
     }
 
     /// The resource in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
@@ -112,6 +106,17 @@ impl DomuSnapshot {
     /// The names of the domU's own resources.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.replicas.iter().map(|r| &r.replica.resource)
+    }
+
+    /// The names of the domU's own resources that match.
+    pub(crate) fn resources_where(
+        &self,
+        matches: impl Fn(&ResourceSnapshot) -> bool,
+    ) -> Vec<ResourceName> {
+        let replicas = self.replicas.iter().filter(|resource| matches(resource));
+        replicas
+            .map(|resource| resource.replica.resource.clone())
+            .collect()
     }
 
     /// The replica of one of the domU's own resources.

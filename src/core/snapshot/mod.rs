@@ -10,6 +10,10 @@
 //! * `disks`: its disks ([`DiskSnapshot`]), and the DRBD resources below them
 //!   ([`ResourceSnapshot`]).
 //! * `config`: its config file ([`ConfigSnapshot`]).
+//! * `options`: the DRBD options of those resources, and how to change them.
+//! * `offers` and `inquiry`: what the host offers to a domU ([`Offers`]), and what it costs more to
+//!   find out ([`Details`]).
+//! * `network`: the bridges and network cards.
 //! * `fetch`: which hosts may ask for the domU to be sent to them.
 //!
 //! In the comments, "here" and "this host" are the host that the snapshot describes.
@@ -22,22 +26,33 @@ mod config;
 mod disks;
 mod domains;
 mod fetch;
+mod inquiry;
+pub(crate) mod network;
+mod offers;
+mod options;
 
 pub use config::{ConfigRequirements, ConfigSnapshot};
-pub use disks::{DiskSnapshot, Promoter, ResourceSnapshot, own_resources_of};
+pub(crate) use config::{config_disks, has_other_disks_in_copy};
+pub use disks::ResourceSnapshot;
 pub(crate) use domains::domain_name_kind;
 pub use domains::{Crash, DomainNameKind, DomainSnapshot};
 pub(crate) use fetch::may_fetch_by_files;
+pub(crate) use inquiry::{Details, Inquiry};
+pub use offers::Offers;
+pub(crate) use offers::known_to_differ_in_cpu;
+pub(crate) use options::OptionChange;
 
 use crate::core::asked::IfRequested;
+use crate::core::check::Check;
+use crate::core::contact::{PeerCapabilities, Release, SendMethod};
 use crate::core::dead_host::DeadHost;
 use crate::core::drbd::DrbdVersion;
-use crate::core::lifecycle::notes::{AbandonedData, DomuNotes};
 use crate::core::lock_holder::LockHolder;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::needs::{Needs, Offers};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::needs::Needs;
+use crate::core::notes::{AbandonedData, DomuNotes, StopMark, Takeover};
 use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::storage;
+use crate::core::storage::{self, DiskSnapshot};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
@@ -241,6 +256,36 @@ impl DomuSnapshot {
         self.disks.known().is_some() && self.config.known().is_some() && are_other_users_known
     }
 
+    /// The holder of either of the two locks for the domU. One is the domU's lock, which a process
+    /// holds to migrate, recover or start it. The other is that of the receiver, which waits for
+    /// the domU's memory on the target of a live migration.
+    pub fn lock_holder(&self) -> Option<&LockHolder> {
+        self.domu_lock_holder
+            .as_ref()
+            .or(self.receive_lock_holder.as_ref())
+    }
+
+    /// Like [`Self::lock_holder`], but a receiver does not count if DRBD is not connected to the
+    /// source of its migration. That migration cannot succeed any more.
+    pub fn active_lock_holder(&self) -> Option<&LockHolder> {
+        if let Some(entry) = &self.state_entry
+            && entry.state.is_in_flight()
+            && self
+                .all_replicas()
+                .any(|resource| resource.is_cut_off_from(&entry.host))
+        {
+            return self.domu_lock_holder.as_ref();
+        }
+        self.lock_holder()
+    }
+
+    /// Whether dual-primary mode is enabled for a migration, not by drbd.conf.
+    pub(crate) fn is_dual_primary_enabled(&self) -> bool {
+        self.replicas
+            .iter()
+            .any(ResourceSnapshot::is_temporarily_dual_primary)
+    }
+
     /// The host to which the domU went, by the state file.
     pub(crate) fn migrated_to(&self) -> Option<&HostName> {
         self.state_entry
@@ -261,4 +306,47 @@ impl DomuSnapshot {
         let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
         self.state_entry.as_ref().is_some_and(visits)
     }
+
+    /// The capabilities of the host that this snapshot is from.
+    pub(crate) fn capabilities(&self) -> PeerCapabilities {
+        PeerCapabilities {
+            release: Release::from_version(&self.version),
+            send_method: if self.has_no_key {
+                SendMethod::Keyless
+            } else {
+                SendMethod::WithKey
+            },
+        }
+    }
+
+    pub fn mark(&self) -> Option<&StopMark> {
+        self.notes.as_ref()?.mark.as_ref()
+    }
+
+    pub(crate) fn abandoned_data(&self) -> &[AbandonedData] {
+        self.notes.as_ref().map_or(&[], |notes| &notes.abandoned)
+    }
+
+    pub(crate) fn takeover(&self) -> Option<&Takeover> {
+        self.notes.as_ref()?.takeover.as_ref()
+    }
+
+    /// Whether this host was told to keep the domU off.
+    pub(crate) fn is_kept_off(&self) -> bool {
+        self.mark().is_some_and(|mark| mark.off)
+    }
+}
+
+/// The checks that `--ignore` names, on the command line or in the domU's entry on either host.
+pub(crate) fn ignored_checks(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    ignored_by_option: &[Check],
+) -> Vec<Check> {
+    let in_entries = [Some(here), there]
+        .into_iter()
+        .flatten()
+        .flat_map(|snapshot| &snapshot.ignored_checks)
+        .filter_map(|word| word.parse().ok());
+    unique(ignored_by_option.iter().copied().chain(in_entries))
 }

@@ -8,7 +8,7 @@
 //! into the stored one instead of replacing it: the standby keeps whatever the sender does not know
 //! of, and tells the sender about that in the *receipt*.
 
-use super::list::{DomuList, ListReceipt, ListTransfer, ListedDomu};
+use crate::core::domu_list::{DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::names::DomuName;
 
 /// The list to store, and what the sender is told.

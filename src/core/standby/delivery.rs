@@ -4,8 +4,8 @@
 //! the list has changed since. A standby that takes the list answers with a *receipt*, which lists
 //! only what is wrong: for example, that it has newer configs than this host, as after a restore.
 
-use super::list::{DomuList, ListReceipt};
 use crate::core::command::OwnCommand;
+use crate::core::domu_list::{DomuList, ListReceipt};
 use crate::core::inventory::HostProblem;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};

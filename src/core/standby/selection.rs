@@ -6,8 +6,8 @@
 //! checks for changes every minute. Any other list may be too old to show that a domU was not
 //! running.
 
-use super::list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::advice::Note;
+use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;

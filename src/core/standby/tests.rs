@@ -3,8 +3,10 @@ use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
 use super::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
-use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
 use super::selection::missing_disks;
+use crate::core::domu_list::{
+    ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry,
+};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::{Placement, Whereabouts};
 use crate::core::status_file::Moment;

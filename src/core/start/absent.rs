@@ -8,11 +8,11 @@
 //! through another host. So each *survivor*, which is a connected peer with a disk, must confirm in
 //! its snapshot what this host sees.
 
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
-use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
-use crate::core::migration::thirds;
 use crate::core::names::ResourceName;
+use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;

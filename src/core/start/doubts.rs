@@ -1,11 +1,10 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate. The gate refuses a start because of one,
 //! unless the [`StartCause`], which is who or what asks for the start, accepts it.
 
-use crate::core::advice::Advice;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::message::Message;
+use crate::core::notes::AbandonedData;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::MappingFault;
 use crate::msg;

@@ -8,12 +8,13 @@
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
 use crate::core::advice::{self, Advice, Note};
+use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::DesiredState;
-use crate::core::snapshot::{DomuSnapshot, own_resources_of};
-use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
+use crate::core::storage::own_resources_of;
 use crate::core::xen::{Domain, ShutdownReason};
 use crate::msg;
 

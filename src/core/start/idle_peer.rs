@@ -13,7 +13,7 @@
 //!   not have.
 
 use crate::core::drbd::ResourceConfig;
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::names::HostName;
 use crate::core::start::StartFacts;
 use crate::core::storage::shared_resources_of;
@@ -47,7 +47,6 @@ fn is_secondary_for(facts: &StartFacts<'_>, file: &ResourceConfig, host: &HostNa
     facts.replica(&file.resource).is_some_and(|replica| {
         let is_secondary_there =
             |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_secondary();
-        file.describe_missing_in_kernel(replica).is_none()
-            && links(replica, Some(file)).iter().any(is_secondary_there)
+        file.is_all_in_kernel(replica) && links(replica, Some(file)).iter().any(is_secondary_there)
     })
 }

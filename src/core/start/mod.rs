@@ -13,7 +13,6 @@ mod doubts;
 mod elsewhere;
 mod gate;
 pub mod hotplug;
-pub(crate) mod how_to_start;
 mod idle_peer;
 pub(crate) mod local_disks;
 pub mod outlived;

@@ -11,8 +11,8 @@
 //! outlast a boot, because the peer may have taken over while this host was down.
 
 use crate::core::dead_host::BitmapUuids;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::fleet::DrbdLink;
 use crate::core::names::ResourceName;
 use crate::core::start::{StartFacts, absent};
 use serde::{Deserialize, Serialize};

@@ -8,10 +8,10 @@ use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
 use crate::core::names::join;
 use crate::core::placement::AtBoot;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, own_resources_of};
+use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::status_file::MigrationState;
-use crate::core::storage::all_resources_of;
+use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::msg;
 
 /// The decision not to start a visitor, or not yet. `None` if its home confirms the visit, or if

@@ -4,7 +4,7 @@
 use super::DiskKind;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, unique};
-use crate::core::snapshot::DiskSnapshot;
+use crate::core::storage::DiskSnapshot;
 use crate::msg;
 
 /// The shared resources below these disks, each once.

@@ -8,7 +8,7 @@
 
 use super::writable_drbd_disks;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::DiskSnapshot;
+use crate::core::storage::DiskSnapshot;
 use serde::{Deserialize, Serialize};
 
 /// The part of a DRBD device that a disk uses, or the whole device.

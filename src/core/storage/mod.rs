@@ -8,13 +8,15 @@
 //! This file describes a single disk. `disk_list.rs` has the questions about all disks of a domU,
 //! and `wording.rs` the messages and advice.
 
+mod disk;
 mod disk_list;
 mod extent;
 mod layers;
 mod mapping;
-pub(crate) mod shared;
+pub mod volumes;
 mod wording;
 
+pub use disk::{DiskSnapshot, Promoter, own_resources_of};
 pub use disk_list::shared_resources_of;
 pub(crate) use disk_list::{
     all_resources_of, is_shared_only, start_needs_all_sharing_hosts, why_unmanaged,
@@ -27,7 +29,6 @@ pub(crate) use mapping::{LogicalVolume, VolumeArea};
 pub(crate) use wording::own_resource_advice;
 
 use crate::core::names::ResourceName;
-use crate::core::snapshot::DiskSnapshot;
 use serde::{Deserialize, Serialize};
 
 /// How a disk is related to DRBD.

@@ -4,7 +4,7 @@ use super::{DiskKind, ExclusiveReason, mapping};
 use crate::core::advice::Advice;
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
-use crate::core::snapshot::DiskSnapshot;
+use crate::core::storage::DiskSnapshot;
 use crate::msg;
 
 impl DiskSnapshot {

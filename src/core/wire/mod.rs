@@ -9,6 +9,7 @@ pub mod frames;
 pub mod options;
 pub(crate) mod pace;
 pub(crate) mod receipts;
+pub mod stream;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -21,8 +21,8 @@ pub(crate) use request::{FleetRequest, WithoutKey};
 pub(crate) use transitive::ask_transitively;
 
 use super::{dependents, local};
-use crate::core::fleet::{Fleet, HostAnswer, hosts_that_may_have_domus};
-use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::fleet::{Fleet, HostAnswer};
+use crate::core::inventory::{Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::own_inventory;

@@ -2,7 +2,7 @@
 
 use super::full_snapshot;
 use super::stray_replicas::owners;
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{UnmanagedDomain, domu_of};
 use crate::core::names::DomuName;
 use crate::core::storage::why_unmanaged;

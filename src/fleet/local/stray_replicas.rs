@@ -2,12 +2,12 @@
 //! so are in no snapshot. Mostly this host is only a standby for their domUs.
 
 use super::LocalStatus;
+use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::links;
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::shared::SharedSplitBrain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use std::collections::{BTreeMap, HashSet};

@@ -1,6 +1,7 @@
 //! Starts the tasks that `block-drbd` does in the background.
 
-use crate::core::snapshot::{DomuSnapshot, Promoter, own_resources_of};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::{Promoter, own_resources_of};
 use crate::host::context::Context;
 use std::io;
 

@@ -3,8 +3,8 @@
 //! When DRBD on that host, the *asker*, loses its connection to this one, its `fence-peer` handler
 //! sends this request. The answer is the state of the data here.
 
+use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::fencing::{DataState, data_state};
-use crate::core::fleet::is_connected_to_partner;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::drbd;

@@ -1,7 +1,7 @@
 //! Describes the files of xen-drbd on this host that cannot be read, so that they can be reported
 //! to the operator. `store::audit` finds them.
 
-use crate::core::damage::DamagedFile;
+use crate::core::inventory::damage::DamagedFile;
 use crate::core::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::audit;

@@ -13,18 +13,15 @@
 //! domain it is a read error (`running_disks`), for a start an obstacle (`check_disk_for_start`),
 //! and for a config that is only listed it is no error (`disks_of_config`).
 
-use crate::core::domu_config::DomuConfig;
-use crate::core::domu_config::{self, DrbdUse};
+use crate::core::domu_config::{self, DomuConfig, DrbdUse};
 use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::ConfigSummary;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::ConfigRequirements;
-use crate::core::snapshot::{DiskSnapshot, Promoter};
-use crate::core::storage::{DiskKind, Layer};
+use crate::core::storage::{DiskKind, DiskSnapshot, Layer, Promoter};
 use crate::core::xen::DomainDisk;
-use crate::host::observe::block_layers;
-use crate::host::observe::hotplug_script;
 use crate::host::observe::inspect::HostState;
+use crate::host::observe::{block_layers, hotplug_script};
 use crate::system::System;
 use std::io::{self, ErrorKind};
 use std::path::Path;

@@ -6,8 +6,8 @@
 //!   replica that has this generation again lacks all that was written since.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::names::unique;
+use crate::core::notes::AbandonedData;
 use crate::core::snapshot::DomuSnapshot;
 use crate::drbd::{DrbdError, get_gi};
 use crate::host::observe::inspect::DrbdState;

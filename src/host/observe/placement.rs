@@ -9,16 +9,16 @@
 //! A saved takeover can be out of date, because another host may have started the domU since. So
 //! this module also asks DRBD whether the domU has moved elsewhere.
 
+use crate::core::check::Check;
+use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::drbd::Role;
-use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_options;
-use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::notes::Takeover;
 use crate::core::placement::{HostRecords, Placement};
-use crate::core::snapshot::own_resources_of;
 use crate::core::standby::describe::InOtherLists;
-use crate::core::standby::list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::status_file::StateEntry;
+use crate::core::storage::own_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_notes};
 use crate::system::System;

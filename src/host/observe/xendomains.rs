@@ -7,10 +7,10 @@
 
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::ConfigSummary;
-use crate::core::settings::shell_value;
-use crate::core::xendomains::{
+use crate::core::inventory::xendomains::{
     AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
 };
+use crate::core::settings::shell_value;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};

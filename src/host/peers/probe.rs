@@ -5,7 +5,8 @@
 //! [`reachability`] tries the hosts from here. [`ask_witnesses`] has other hosts do the same.
 
 use super::{MAX_PARALLEL_HOSTS, signs_of_life};
-use crate::core::fleet::{ProbeResult, resource_connected_to};
+use crate::core::drbd::links::resource_connected_to;
+use crate::core::fleet::ProbeResult;
 use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
 use crate::host::observe::inspect;

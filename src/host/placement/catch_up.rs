@@ -2,9 +2,10 @@
 //! place of its dead home. If the domU now runs on another host, the takeover has to follow it.
 
 use super::record;
-use crate::core::fleet::{Domu, DrbdLink};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::Domu;
+use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
-use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};

@@ -1,6 +1,6 @@
 //! Saves where a domU belongs and whether it should run, on this host and on others.
 //!
-//! For an event such as a stop, a start or a failover, [`crate::core::placement::events`] decides
+//! For an event such as a stop, a start or a failover, [`crate::core::lifecycle::events`] decides
 //! on a [`PlacementChange`]: a list of writes, each for one host. This module carries them out, in
 //! its own files or by a request to the peer. Nothing else writes a stop mark or a takeover.
 //!
@@ -14,13 +14,13 @@ pub(crate) use catch_up::relocate_takeovers;
 use crate::core::action::Action;
 use crate::core::exit::{Failure, failed};
 use crate::core::fleet::Domu;
-use crate::core::lifecycle::notes::StopMark;
-use crate::core::lifecycle::request::LifecycleRequest;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::placement::events::{
+use crate::core::lifecycle::events::{
     HostWrite, OperatorCommand, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::core::notes::StopMark;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{Moment, StateEntry};
 use crate::host::context::Context;

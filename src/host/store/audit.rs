@@ -4,7 +4,7 @@
 //! prevents no failover. Only this module reports it. Each module that keeps a file has a function
 //! `audit`, which checks the file with a [`FileAudit`] and must be called in [`damaged_files`].
 
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::host::store::{
     autostart_files, caps, dead_hosts, domu_lists, domu_notes, history, maintenance,

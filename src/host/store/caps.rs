@@ -2,7 +2,7 @@
 //! the cap is set, so that the domU's own cap can be restored whatever happens. It is in `/run`,
 //! because a reboot of the host ends the domain and its cap too.
 
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::names::DomuName;
 use crate::core::pause::cap::CapRecord;
 use crate::host::store::audit::FileAudit;

@@ -2,8 +2,8 @@
 //! failover. A start on the disks that a declaration covers does not wait for such a host, until it
 //! shows a sign of life.
 
-use crate::core::damage::OwnFile;
 use crate::core::dead_host::DeadHost;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::names::{HostName, unique};
 use crate::host::store::audit::FileAudit;

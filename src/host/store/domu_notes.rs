@@ -8,10 +8,10 @@
 //! A file that cannot be read is not overwritten, except to save a stop mark. Saving a takeover
 //! fails, and other changes are dropped without an error; see [`update`].
 
-use crate::core::damage::OwnFile;
-use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

@@ -3,9 +3,9 @@
 //! take, so an error in writing it is only logged.
 
 use crate::core::batch::deadline::MigrationSpeeds;
-use crate::core::damage::OwnFile;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::history::{self, HistoryRecord, MemoryCopy, Operation};
+use crate::core::inventory::damage::OwnFile;
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::millis;
 use crate::core::settings::SettingsFile;

@@ -3,7 +3,7 @@
 //! The file survives a reboot, and expires at the time in it.
 
 use crate::cli::common::LONGEST_REASON;
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::store::audit::{FileAudit, at_line};

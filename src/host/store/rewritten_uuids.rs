@@ -5,7 +5,7 @@
 //! stands for, so that the proof still holds. See [`crate::core::absence`].
 
 use crate::core::absence::RewrittenUuids;
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::host::store::audit::FileAudit;

@@ -24,8 +24,8 @@
 //! The file's first line is a comment. Its `--return` is an alias of `--evacuated`.
 
 use crate::core::command::OwnCommand;
-use crate::core::damage::OwnFile;
 use crate::core::exit::{Exit, Failure};
+use crate::core::inventory::damage::OwnFile;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::context::Context;

@@ -6,7 +6,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::damage::OwnFile;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::migrate_tab::MAX_ENTRIES;
 use crate::core::names::{DomuName, HostName};

@@ -16,11 +16,12 @@ mod warnings;
 
 pub(crate) use refusals::{describe_refusals, exit_of_refusal, refusal};
 
+use crate::core::check::{Check, passed_checks};
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{join, unique};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::migration::{events, replicas, session};
@@ -40,7 +41,7 @@ pub(crate) fn check(
     migration: &Migration,
     ignored_by_option: &[Check],
 ) -> Result<(), Failure> {
-    let ignored = precheck::ignored_checks(source, target, ignored_by_option);
+    let ignored = ignored_checks(source, target, ignored_by_option);
     let mut objections = precheck::all_objections(source, target, migration);
     let objections_of_thirds = match target {
         Some(target) => ask_thirds(context, source, target)?,
@@ -128,8 +129,8 @@ pub(crate) fn dry_run(
             resources
         ));
     }
-    let ignored = precheck::ignored_checks(source, target, ignored_by_option);
-    let passed = precheck::passed_checks(target, &ignored);
+    let ignored = ignored_checks(source, target, ignored_by_option);
+    let passed = passed_checks(target.is_some(), &ignored);
     let count = passed.len();
     context.step(msg!("Passed: {}", join(passed, ", ")));
     context.out(msg!("{} checks passed. No changes made (dry run).", count));

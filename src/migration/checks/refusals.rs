@@ -4,11 +4,12 @@
 
 use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
-use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::DomuSnapshot;

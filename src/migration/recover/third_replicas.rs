@@ -6,11 +6,11 @@
 //! therefore restores the options on the third host, and connects it again.
 
 use crate::core::action::{Action, Step};
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::DrbdLink;
 use crate::core::migration::Migration;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::DomuSnapshot;
 use crate::migration::session::Session;
 use crate::msg;

@@ -2,8 +2,8 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
+use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::names::HostName;
-use crate::core::placement::events::PlacementWrite;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;

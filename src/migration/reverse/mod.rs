@@ -22,13 +22,13 @@ pub(crate) use early_end::{
 
 use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::check::Check;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::history::Operation;
 use crate::core::migrate_options;
-use crate::core::migration::precheck::{self, Check};
-use crate::core::migration::{Migration, Transfer};
+use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
@@ -75,7 +75,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
         return Err(Failure::new(Exit::Refused, objection.what).with_advice(objection.advice));
     }
 
-    let ignored = precheck::ignored_checks(&here, Some(there), &flags.ignore);
+    let ignored = ignored_checks(&here, Some(there), &flags.ignore);
     let facts = ReverseFacts {
         us,
         host_state: &host_state,

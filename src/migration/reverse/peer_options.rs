@@ -4,10 +4,10 @@
 //! that entry were written for migrating the domU away, and serve for its way back too.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::migrate_options;
-use crate::core::migration::precheck::Check;
 use crate::core::names::DomuName;
 use crate::core::pause::MaxPause;
 use crate::core::snapshot::DomuSnapshot;

@@ -13,13 +13,13 @@
 mod live;
 
 use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::check::Check;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{DomuOnHost, running_twice_warning};
 use crate::core::migrate_options::{self, BadOption, CheckedOptions};
-use crate::core::migration::precheck::{self, Check};
-use crate::core::migration::{Migration, Transfer};
+use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::status_file::{MigrationState, Moment};
 use crate::host::context::Context;
 use crate::host::observe::details;
@@ -205,7 +205,7 @@ fn send_config_to_target(
         return Ok(());
     };
     // `--ignore` may be on the command line, or in the table entry of either host.
-    if precheck::ignored_checks(here, Some(&*there), ignored).contains(&Check::Config) {
+    if ignored_checks(here, Some(&*there), ignored).contains(&Check::Config) {
         return Ok(());
     }
     let missing = [precheck::no_config_objection(here, config_here, to)];

@@ -2,14 +2,14 @@
 //! and a `stop` or `start` may have been missed.
 
 use super::Standby;
+use crate::core::domu_list::ListedDomu;
 use crate::core::drbd::Role;
-use crate::core::fleet::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit;
-use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::events::PlacementEvent;
-use crate::core::standby::list::ListedDomu;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::host::placement;
 
 impl Standby<'_> {

@@ -4,12 +4,12 @@
 use super::RestorationPlanner;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::domu_list::{ListTransfer, ListedDomu};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
 use crate::core::protocol;
 use crate::core::snapshot::ConfigSnapshot;
-use crate::core::standby::list::{ListTransfer, ListedDomu};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

@@ -1,11 +1,11 @@
 //! Plans the table entries to restore. They come from a standby's list, or else are guessed.
 
 use super::RestorationPlanner;
+use crate::core::domu_list::{ListedDomu, ListedEntry};
 use crate::core::inventory::Inventory;
 use crate::core::migrate_options;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName};
-use crate::core::standby::list::{ListedDomu, ListedEntry};
 use crate::core::xen::Toolstack;
 
 impl RestorationPlanner<'_> {

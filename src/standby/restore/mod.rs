@@ -20,11 +20,11 @@ mod entries;
 
 use self::configs::RestoredConfig;
 use crate::core::contact::Ability;
+use crate::core::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
-use crate::core::standby::list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -10,12 +10,11 @@
 
 use super::{StartInquiry, log_error};
 use crate::core::autostart::boot_state::BootState;
+use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::DesiredState;
-use crate::core::placement::events::PlacementEvent;
-use crate::core::snapshot::own_resources_of;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
-use crate::core::storage::{all_resources_of, is_shared_only};
+use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
 use crate::host::placement;

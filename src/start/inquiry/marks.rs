@@ -5,9 +5,10 @@
 //! start at boot, [`StartInquiry::learn_missed_marks`] asks just for that.
 
 use super::{StartInquiry, log_error};
+use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::events::PlacementWrite;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, own_resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::storage::own_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;

@@ -4,8 +4,9 @@
 use crate::core::batch::planner::PlanRules;
 use crate::core::diagnostic::Subject;
 use crate::core::drbd::Replica;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Dependent, DrbdLink, Fleet};
+use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::fleet::{self, LocalStatus};

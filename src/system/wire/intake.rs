@@ -16,8 +16,8 @@
 //!   code choose that moment.
 //! * At the end of the whole stream, for a last check before the handover.
 
-use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::wire::pace;
+use crate::core::wire::stream::{CopyRound, StreamMark, StreamParser};
 use crate::system::Flow;
 use crate::system::wire::events::Reporter;
 use crate::system::wire::queue::QueueInlet;

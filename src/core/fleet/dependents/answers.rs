@@ -1,7 +1,8 @@
 //! Looks up what the host at the other end of a DRBD link has answered over ssh.
 
 use super::DependencyFacts;
-use crate::core::fleet::{AnswerStatus, DrbdLink, NoAnswerKind};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{AnswerStatus, NoAnswerKind};
 use crate::core::inventory::Inventory;
 
 /// What has come of asking a link's host for its inventory.

@@ -27,7 +27,7 @@ pub(crate) use self::dependent::{Certainty, Dependency, Dependent};
 use self::answers::HostReaction;
 use self::dependent::WhyUnavailable;
 use super::hosts::Fleet;
-use super::links::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::names::{HostName, ResourceName, add_host};
 

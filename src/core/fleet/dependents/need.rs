@@ -2,8 +2,8 @@
 
 use super::third_hosts::ThirdHostsOfUse;
 use super::{Certainty, Dependency, RemoteUse, UserEvidence};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica};
-use crate::core::fleet::DrbdLink;
 use crate::core::fleet::quorum::QuorumVotes;
 use crate::core::fleet::resync::is_in_resync;
 

@@ -4,7 +4,7 @@
 use super::answers::HostReaction;
 use super::dependent::WhyUnavailable;
 use super::{DependencyFacts, RemoteUse};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
 
 /// The third hosts of a [`RemoteUse`], by whether its user can rely on them.
 #[derive(Default)]

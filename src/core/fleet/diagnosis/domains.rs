@@ -3,7 +3,7 @@
 //! `on` is the domU as one host has it. An *unseen* host has not answered, or was not asked.
 
 use crate::core::advice::Note;
-use crate::core::fleet::links::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::fleet::problem::{DuplicateDomain, PeerName, Problem};

@@ -29,11 +29,11 @@ use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
-use crate::core::drbd::connect;
 use crate::core::lock_holder::LockHolderState;
 use crate::core::names::{DomuName, ResourceName, unique};
+use crate::core::replication::connect;
+use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::shared::SharedSplitBrain;
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.

@@ -11,14 +11,14 @@
 
 use crate::core::advice::Note;
 use crate::core::drbd::Disk;
-use crate::core::fleet::links::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::fleet::problem_advice::attach_and_compare;
-use crate::core::lifecycle::notes::AbandonedData;
+use crate::core::notes::AbandonedData;
+use crate::core::replication::shared::how_to_prepare;
 use crate::core::status_file::MigrationState;
-use crate::core::storage::shared::how_to_prepare;
 use crate::msg;
 
 impl<'a> Domu<'a> {

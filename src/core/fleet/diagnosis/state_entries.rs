@@ -6,8 +6,8 @@
 //! it for the domU any more.
 
 use super::other_domu_using_disks;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::fleet::problem::{Interruption, Problem};

@@ -3,8 +3,8 @@
 //! the domU, and how to fix it.
 
 use crate::core::drbd::Connection;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};

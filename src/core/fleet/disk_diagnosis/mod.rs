@@ -14,13 +14,12 @@ mod role;
 use super::disk_in_use::{
     failed_disk_with_absent_peer_problem, replication_problems, unpromoted_target_problem,
 };
-use super::links::DrbdLink;
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{PeerName, Problem};
 use crate::core::advice::Note;
-use crate::core::drbd::connect;
-use crate::core::drbd::verify;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::replication::{connect, verify};
 
 impl<'a> Domu<'a> {
     /// The problems of one disk on one host: its state, its role and its connections.
@@ -45,7 +44,7 @@ impl<'a> Domu<'a> {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
         }
-        // A shared resource belongs to no single domU. `core::storage::shared` reports it.
+        // A shared resource belongs to no single domU. `core::replication::shared` reports it.
         if disk.replica.is_standalone() && !disk.is_shared() {
             problems.push(self.standalone_problem(on, disk));
         }

@@ -1,8 +1,8 @@
 //! Makes the inventory of one host searchable by name, and takes from it what that host has of one
 //! domU.
 
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
 use crate::core::names::{DomuName, HostName, ResourceName};

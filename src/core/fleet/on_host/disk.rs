@@ -1,8 +1,8 @@
 //! One DRBD resource of a domU, as one host shows it: the replica on that host, and a *link* to
 //! each other host of the resource.
 
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, NO_DISK, Replica, ResourceConfig, Role, Suspension};
-use crate::core::fleet::links::{DrbdLink, links};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
 

@@ -4,8 +4,8 @@
 //! from drbd.conf. The state file may still name such a host as the domU's home.
 
 use super::DomuOnHost;
-use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::HostName;
+use crate::core::notes::Takeover;
 use crate::core::placement::HostRecords;
 use crate::core::status_file::MigrationState;
 

@@ -3,7 +3,7 @@
 
 use super::{DiskOnHost, DomuOnHost};
 use crate::core::dead_host::DeadHost;
-use crate::core::fleet::links::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
 
 impl DomuOnHost<'_> {

@@ -6,9 +6,9 @@
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::location::Location;
 use crate::core::fleet::on_host::DomuOnHost;
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{HostName, has_host};
+use crate::core::notes::StopMark;
 use crate::core::placement::{DesiredState, Keeper};
 use crate::core::standby::selection::{Selection, SkipReason};
 use crate::core::status_file::MigrationState;

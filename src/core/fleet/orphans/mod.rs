@@ -20,13 +20,13 @@ pub use start_host::Orphan;
 
 use self::case::OrphanCase;
 use super::domu::Domu;
-use super::links::DrbdLink;
 use super::location::Location;
 use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_domain};
 use crate::core::drbd::ResourceConfig;
-use crate::core::lifecycle::notes::StopMark;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::notes::StopMark;
 use crate::core::standby::selection::SkipReason;
 
 /// The orphans of some dead hosts, by what a failover does with them. Each is in exactly one of the

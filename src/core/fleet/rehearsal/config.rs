@@ -5,16 +5,16 @@
 //! This file reads those results, and compares the standby's config with the running domU.
 
 use super::guest::RehearsedGuest;
-use crate::core::capacity::DomuStartNeeds;
+use crate::core::domu_list::{ListedDomu, volume_missing_from_config};
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::ConfigSummary;
+use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host};
 use crate::core::network::{LostUplink, Uplink, lost_uplinks};
-use crate::core::standby::list::ListedDomu;
 use crate::core::standby::selection::missing_disks;
-use crate::core::standby::volumes::{self, SharedVolume, first_not_in};
+use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
 
 impl RehearsedGuest<'_, '_> {
@@ -92,7 +92,7 @@ impl RehearsedGuest<'_, '_> {
         let standby_volumes = &self.start_needs(host)?.volumes;
         let lists = &self.hosts.inventory(host)?.received_lists;
         // The lists that the host has received show a volume in use, and its config lacks that one.
-        let missing = volumes::volume_missing_from_config(lists, &self.domu.name, standby_volumes);
+        let missing = volume_missing_from_config(lists, &self.domu.name, standby_volumes);
         if missing.is_some() {
             return missing;
         }

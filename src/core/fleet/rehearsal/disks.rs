@@ -1,7 +1,7 @@
 //! Finds the disks that would stop working on a host when another host dies.
 
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::on_host::DiskOnHost;
 use crate::core::names::HostName;
 

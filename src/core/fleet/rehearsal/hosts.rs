@@ -1,11 +1,11 @@
 //! The hosts of a rehearsal, and the fleet as it would be after the death of one of them.
 
-use crate::core::capacity::StartCapacity;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
 use crate::core::fleet::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use std::collections::{BTreeMap, HashMap};

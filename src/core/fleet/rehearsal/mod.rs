@@ -28,8 +28,8 @@ mod no_start;
 
 use super::failover_risk::{FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer};
-use super::links::DrbdLink;
 use super::location::{Domu, Location};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{DomuName, HostName, unique};
 use disks::{lost_disk, lost_quorum};
 use guest::{GuestFate, RehearsedGuest};

@@ -5,9 +5,9 @@
 //! the guest.
 
 use super::guest::{GuestFate, RehearsedGuest};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::links::DrbdLink;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::names::HostName;
 use crate::core::xen::Toolstack;

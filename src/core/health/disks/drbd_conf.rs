@@ -7,7 +7,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::DrbdVersion;
 use crate::core::health::Finding;
 use crate::core::names::{ResourceName, join, unique};
-use crate::core::storage::shared::unnamed_hosts_problem;
+use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::msg;
 
 /// Warns of `become-primary-on` for a domU's own resource.

@@ -5,9 +5,10 @@
 //! a partner such blocks prevent a migration, and are reported with the domU instead.
 
 use crate::core::advice::Note;
-use crate::core::drbd::{Peer, Role, verify};
+use crate::core::drbd::{Peer, Role};
 use crate::core::health::{Finding, HostFacts};
 use crate::core::names::HostName;
+use crate::core::replication::verify;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
 /// Checks the resources of each checked domU that are Primary on this host.

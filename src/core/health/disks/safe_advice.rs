@@ -6,8 +6,8 @@
 
 use super::DrbdOnHost;
 use crate::core::advice::Advice;
-use crate::core::drbd::connect::{self, ConnectRefusal};
 use crate::core::message::Message;
+use crate::core::replication::connect::{self, ConnectRefusal};
 use crate::msg;
 
 /// The advice to change drbd.conf on both hosts, and to apply the change. `instruction` is the

@@ -3,15 +3,16 @@
 
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
 use crate::core::advice::Note;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Domu, Location};
 use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
-use crate::core::migration::precheck::{self, Check, Objection};
+use crate::core::migration::precheck::{self, Objection};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::status_file::MigrationState;
 use crate::msg;
 
@@ -111,7 +112,7 @@ fn warn_about_partner(
 ) {
     let about = Subject::Migration(domu.clone(), partner.clone());
     warn_of_missed_changes(&about, here, there, findings);
-    if configs::has_other_disks_in_copy(here, there) {
+    if has_other_disks_in_copy(here, there) {
         let what = msg!(
             "{} has taken it over, with other disks in its config",
             there.host

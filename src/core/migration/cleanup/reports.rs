@@ -6,13 +6,13 @@
 use super::Cleanup;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect;
 use crate::core::message::Message;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{
     self, ResourceProblem, disconnected_third_problem, is_connected,
 };
 use crate::core::names::ResourceName;
+use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

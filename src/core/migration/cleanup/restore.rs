@@ -12,11 +12,11 @@
 use super::Cleanup;
 use super::reports::not_connected;
 use crate::core::action::{Action, Side, Step};
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migration::outcome::{Outcome, PeerView};
 use crate::core::migration::split_brain::is_standalone;
 use crate::core::names::{ResourceName, unique};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
 

@@ -4,11 +4,11 @@
 use super::{BothHosts, Outcome, Settlement};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::{advice_to_choose_disk, domain_id_or_placeholder};
 use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
 use crate::core::names::{ResourceName, join};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::msg;
 
 impl BothHosts<'_> {

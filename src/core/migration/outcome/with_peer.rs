@@ -6,11 +6,11 @@ use super::{
     stayed, still_in_progress, still_sending,
 };
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, advice_to_pause_all};
 use crate::core::command::OwnCommand;
 use crate::core::fleet::third_primary;
 use crate::core::migration::by_hand::{
-    advice_to_pause_all, advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
+    advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
 };
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::status_file::StateEntry;

@@ -8,14 +8,13 @@
 //! the target has. An older version sends no offers, and those checks then find nothing.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::cpu::{CpuMismatch, Cpuid};
 use crate::core::message::Message;
-use crate::core::migration::is_older_xen;
-use crate::core::migration::precheck::{Check, Checks, Objection};
+use crate::core::migration::precheck::{Checks, Objection};
 use crate::core::names::join;
-use crate::core::network;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, network};
+use crate::core::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
 use crate::msg;
 
 /// How many missing CPU features a message names.

@@ -1,24 +1,10 @@
 //! Which checks `--ignore` names, and which it would have to name for a migration to begin.
 
-use super::{Check, Objection};
+use super::Objection;
+use crate::core::check::Check;
 use crate::core::message::Message;
 use crate::core::names::{join, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
-
-/// The checks that `--ignore` names, on the command line or in the domU's entry on either host.
-pub(crate) fn ignored_checks(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
-    ignored_by_option: &[Check],
-) -> Vec<Check> {
-    let in_entries = [Some(here), there]
-        .into_iter()
-        .flatten()
-        .flat_map(|snapshot| &snapshot.ignored_checks)
-        .filter_map(|word| word.parse().ok());
-    unique(ignored_by_option.iter().copied().chain(in_entries))
-}
 
 /// The checks that `--ignore` would have to name to get past these objections; `None` if one of
 /// them cannot be ignored.

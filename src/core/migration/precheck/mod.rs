@@ -11,7 +11,6 @@
 //!   adds those of a cold move.
 //! * [`way_back`] tells whether a domU can be fetched from another host.
 
-mod check;
 mod cold;
 mod guest;
 mod ignore;
@@ -22,10 +21,9 @@ mod stacked;
 mod target;
 mod way_back;
 
-pub(crate) use check::{Check, passed_checks};
 pub(crate) use cold::{mark_if_cold_works, no_room_for_rollback};
 pub(crate) use guest::cautions;
-pub(crate) use ignore::{checks_to_ignore, ignore_hint, ignored_checks};
+pub(crate) use ignore::{checks_to_ignore, ignore_hint};
 pub(crate) use objection::{
     Objection, no_config_objection, no_key_objection, recover_if_it_does_not_arrive,
     target_is_this_host,
@@ -34,9 +32,10 @@ pub(crate) use replicas::{objections_of_thirds, thirds_to_ask};
 pub(crate) use way_back::{has_no_way_back, refusal_to_send};
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::message::Message;
 use crate::core::migration::{Migration, Transfer};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use objection::{fix_that_and_retry, try_later};
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is

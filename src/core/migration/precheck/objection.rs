@@ -1,7 +1,7 @@
 //! A failed check, and the objections and advice that several callers have in common.
 
-use super::Check;
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;

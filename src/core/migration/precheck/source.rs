@@ -2,12 +2,12 @@
 //! command works on it. Each check that fails adds an objection: what is wrong, and what to do.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{
-    Check, Checks, fix_that_and_retry, recover_if_it_does_not_arrive, target_is_this_host,
-    try_later,
+    Checks, fix_that_and_retry, recover_if_it_does_not_arrive, target_is_this_host, try_later,
 };
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::msg;

@@ -6,17 +6,17 @@
 //! refuse the migration, with advice. The later checks still run.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
-    Check, Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive,
-    try_later,
+    Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
-use crate::core::snapshot::ConfigSnapshot;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, PROTOCOL, Promoter};
+use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::storage::Promoter;
 use crate::core::xen::Toolstack;
 use crate::msg;
 

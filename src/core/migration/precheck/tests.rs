@@ -1,11 +1,13 @@
 use super::*;
 use crate::core::asked::IfRequested;
+use crate::core::check::passed_checks;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
 use crate::core::lock_holder::LockHolder;
-use crate::core::migration::is_older_xen;
 use crate::core::migration::testing::*;
-use crate::core::snapshot::{DomainNameKind, Promoter, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
+use crate::core::storage::Promoter;
+use crate::core::xen::is_older_xen;
 
 fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
     objections(here, there, &migration(), &[])
@@ -242,10 +244,10 @@ fn ignored_and_passed_checks_are_listed() {
     let mut ignored = objections(&here, Some(&there), &migration(), &[]);
     ignored.retain(|objection| objection.is_ignored(&without));
     assert_eq!(list(&ignored), [Check::Memory]);
-    let well = passed_checks(Some(&there), &[Check::Memory]);
+    let well = passed_checks(true, &[Check::Memory]);
     assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 16);
     assert!(
-        !passed_checks(None, &[]).contains(&Check::Bridges),
+        !passed_checks(false, &[]).contains(&Check::Bridges),
         "it needs a look at the target"
     );
 }

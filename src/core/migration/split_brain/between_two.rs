@@ -16,14 +16,15 @@ use super::{ResourceProblem, as_shared_split, inspected_ends, warning_about_othe
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
-use crate::core::drbd::connect::{
-    ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
-};
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_useless_migration_domain};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, is_promoted_early};
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect::{
+    ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
+};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

@@ -6,11 +6,11 @@
 
 use super::{advice_on, is_standalone};
 use crate::core::advice::Advice;
-use crate::core::drbd::connect::{ConnectIntent, LinkEnd, guard_adjust_advice, may_connect};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
-use crate::core::fleet::DrbdLink;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, guard_adjust_advice, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

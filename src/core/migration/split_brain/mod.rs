@@ -28,8 +28,8 @@ use crate::core::advice::Advice;
 use crate::core::drbd::{Connection, Peer, ResourceConfig};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::shared::SharedSplitBrain;
 use crate::msg;
 
 /// What is wrong with a resource, and the advice for it.

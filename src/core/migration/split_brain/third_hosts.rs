@@ -17,12 +17,12 @@ use super::{
 };
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Connection, Peer, Role};
+use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
-use crate::core::drbd::{Connection, Peer, Role};
-use crate::core::fleet::DrbdLink;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

@@ -18,10 +18,10 @@
 mod config;
 mod keeping;
 
-use super::list::{ListedDomu, ListedEntry, ReceivedLists};
-use super::volumes::SharedVolume;
+use crate::core::domu_list::{ListedDomu, ListedEntry, ReceivedLists};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::{Placement, Whereabouts};
+use crate::core::storage::volumes::SharedVolume;
 
 /// What this host shows of a domU.
 #[derive(Debug, Clone)]

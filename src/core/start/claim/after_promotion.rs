@@ -16,8 +16,8 @@
 //! `replica` is the resource as the kernel shows it now, and `configured` as drbd.conf has it.
 
 use super::{Proof, proof_from_drbd};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::join;
 use crate::msg;

@@ -10,9 +10,9 @@
 //! would refuse the promotion in spite of the majority (drbd_state.c, `is_valid_transition`).
 
 use super::Proof;
-use crate::core::drbd::{DrbdVersion, Fencing, OptionChange, Options, Replica};
-use crate::core::fleet::{DrbdLink, links};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{DrbdVersion, Fencing, Options, Replica};
+use crate::core::snapshot::{OptionChange, ResourceSnapshot};
 
 /// The normal options during a claim: no second Primary, and no promotion while a peer is absent.
 /// The fencing stays as it is if it prevents that already, or if a quorum does its work.

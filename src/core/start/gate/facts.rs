@@ -3,15 +3,16 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::lock_holder::LockHolder;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::Placement;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
-use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::OutlivedDisk;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::status_file::StateEntry;
 use crate::core::storage;
+use crate::core::storage::DiskSnapshot;
 use crate::core::xen::Domain;
 
 /// What this host knows about a domU with a valid config.

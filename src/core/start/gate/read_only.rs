@@ -5,8 +5,8 @@
 
 use crate::core::drbd::Role;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{Promoter, own_resources_of};
 use crate::core::start::StartFacts;
+use crate::core::storage::{Promoter, own_resources_of};
 
 /// Whether other guests may use this resource of the domU too.
 pub(super) fn is_open_to_other_guests(facts: &StartFacts<'_>, name: &ResourceName) -> bool {

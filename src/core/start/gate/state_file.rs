@@ -6,13 +6,13 @@
 
 use super::ExclusiveReplicas;
 use crate::core::advice::{Advice, Note};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::{DrbdLink, links};
 use crate::core::names::{HostName, join};
-use crate::core::snapshot::own_resources_of;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::storage::own_resources_of;
 use crate::msg;
 
 /// Refuses if the state file has the domU on another host, or in a migration.
@@ -190,5 +190,5 @@ fn is_unused_by_peers(facts: &StartFacts<'_>, replica: &Replica, host: &HostName
     };
     replica.has_connected_peer()
         && links(replica, file).iter().all(is_not_using_it)
-        && file.is_some_and(|file| file.describe_missing_in_kernel(replica).is_none())
+        && file.is_some_and(|file| file.is_all_in_kernel(replica))
 }

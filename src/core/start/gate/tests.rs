@@ -1,11 +1,13 @@
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED_PEER, Volume};
-use crate::core::drbd::{Connection, Disk, Peer, Replication, ResourceConfig, testing};
+use crate::core::drbd::{
+    ConfiguredPeer, ConfiguredVolume, Connection, Disk, Peer, Replication, ResourceConfig,
+    UNNAMED_PEER, Volume, testing,
+};
 use crate::core::lock_holder::LockHolder;
 use crate::core::message::ToMessage;
 use crate::core::placement::{DesiredState, Home, Placement};
-use crate::core::snapshot::{DiskSnapshot, Promoter};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::core::xen::{Domain, DomainState};
 
 fn name(text: &str) -> ResourceName {

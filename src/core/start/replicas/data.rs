@@ -5,9 +5,9 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
 use crate::msg;

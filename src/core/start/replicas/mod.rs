@@ -16,10 +16,11 @@ pub(super) use data::{check_usable, objection_to_data};
 pub(super) use peers::objection_to_peer;
 
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::{Replica, ResourceConfig, Role, connect};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
+use crate::core::replication::connect;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartFacts, absent};
 use crate::msg;

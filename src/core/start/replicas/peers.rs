@@ -6,9 +6,10 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role, connect};
-use crate::core::fleet::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::names::{ResourceName, join};
+use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};

@@ -13,10 +13,10 @@ use super::{current_data, disk_users, disks, is_rollback_from, links_of_shared_r
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::fleet::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts, absent, idle_peer};
-use crate::core::storage::shared::unnamed_hosts_problem;
 use crate::core::storage::shared_resources_of;
 use crate::msg;
 

@@ -10,14 +10,15 @@
 use super::{is_rollback_from, leads_to_this_host};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role, connect};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
+use crate::core::replication::connect;
+use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartCause, StartFacts, absent, replicas};
-use crate::core::storage::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::storage::{DiskKind, shared_resources_of};
 use crate::msg;
 

@@ -4,9 +4,9 @@
 //! lock (`DiskUse::Locked`) counts too, because it may be starting.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
-use crate::core::storage::{DiskUse, DiskUser};
+use crate::core::storage::{DiskSnapshot, DiskUse, DiskUser};
 use crate::msg;
 
 /// Refuses if another host uses the disks. It may run the domU under another name, or the guest

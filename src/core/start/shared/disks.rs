@@ -10,11 +10,11 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::lifecycle::configs;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
+use crate::core::replication::shared::how_to_prepare;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
-use crate::core::storage::shared::how_to_prepare;
 use crate::core::storage::{
-    DiskKind, ExclusiveReason, shared_resources_of, writable_disks_only_in,
+    DiskKind, DiskSnapshot, ExclusiveReason, shared_resources_of, writable_disks_only_in,
 };
 use crate::msg;
 

@@ -33,7 +33,7 @@ pub(super) use disks::{disk_replaced_elsewhere, missing_disk, other_disk_elsewhe
 pub(super) use location::{found_elsewhere, migrated_reason};
 pub(crate) use rivals::{first_answers_forbid_start, should_wait_for_rivals};
 
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::names::HostName;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::shared_resources_of;

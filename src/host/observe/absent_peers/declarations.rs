@@ -9,7 +9,7 @@
 
 use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::Role;
-use crate::core::fleet::{DrbdLink, resource_connected_to};
+use crate::core::drbd::links::{DrbdLink, resource_connected_to};
 use crate::core::names::ResourceName;
 use crate::core::status_file::StateEntry;
 use crate::host::observe::hostname;

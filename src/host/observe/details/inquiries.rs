@@ -6,8 +6,7 @@
 
 use super::answer_inquiry;
 use crate::core::names::HostName;
-use crate::core::needs::{Details, Inquiry};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
 use crate::peer::RemoteHost;
 use crate::system::System;
 use std::collections::BTreeMap;

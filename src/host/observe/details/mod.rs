@@ -9,12 +9,11 @@ mod inquiries;
 pub(crate) use inquiries::{Inquiries, InquiryAnswers, inquire_for_migration};
 
 use crate::core::cpu::{Cpuid, HostCpuid};
-use crate::core::migration::is_older_xen;
 use crate::core::names::{DomuName, HostName};
-use crate::core::needs::{Details, Inquiry, Offers};
 use crate::core::protocol::hex;
+use crate::core::snapshot::{Details, Inquiry, Offers};
 use crate::core::storage::DiskAtPath;
-use crate::core::xen::Toolstack;
+use crate::core::xen::{Toolstack, is_older_xen};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};

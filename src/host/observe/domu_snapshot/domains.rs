@@ -7,7 +7,8 @@
 use super::SnapshotPurpose;
 use crate::core::asked::IfRequested;
 use crate::core::drbd::Role;
-use crate::core::snapshot::{DiskSnapshot, DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::storage::DiskSnapshot;
 use crate::core::xen::{Domain, Toolstack};
 use crate::host::observe::inspect::{DisksOfDomain, HostState};
 use crate::host::store::caps;

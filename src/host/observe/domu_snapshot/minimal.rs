@@ -5,9 +5,8 @@ use crate::core::asked::IfRequested;
 use crate::core::migrate_options::{self, CheckedOptions};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::needs::Needs;
-use crate::core::snapshot::{
-    DiskSnapshot, DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind, own_resources_of,
-};
+use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind};
+use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;

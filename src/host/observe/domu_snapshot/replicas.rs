@@ -6,7 +6,8 @@
 use super::SnapshotPurpose;
 use crate::core::asked::IfRequested;
 use crate::core::names::{DomuName, ResourceName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind, own_resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind};
+use crate::core::storage::own_resources_of;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;

@@ -11,22 +11,20 @@
 mod cache;
 mod error;
 
+use crate::core::domu_list::{DomuList, ReceivedLists};
 use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::ConfigSummary;
-use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::needs::Offers;
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSnapshot, domain_name_kind};
-use crate::core::standby::list::{DomuList, ReceivedLists};
+use crate::core::notes::Takeover;
+use crate::core::snapshot::{Offers, domain_name_kind};
 use crate::core::status_file::StateFile;
-use crate::core::storage::DiskUser;
+use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::observe::bridges;
 use crate::host::observe::domu_configs::ConfigReader;
-use crate::host::observe::hostname;
+use crate::host::observe::{bridges, hostname};
 use crate::host::store::status_file;
 use crate::system::System;
 use crate::xen;

@@ -15,8 +15,8 @@ pub(crate) use boot_state_file::{
 pub(crate) use planned_start::{PlannedStart, copy_config, plan_start};
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::damage::OwnFile;
 use crate::core::domu_config;
+use crate::core::inventory::damage::OwnFile;
 use crate::host::store::audit::FileAudit;
 
 /// The folder with the configs that start at boot.

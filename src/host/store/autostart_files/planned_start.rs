@@ -6,7 +6,7 @@ use crate::core::domu_config::DomuConfig;
 use crate::core::file_error::quoted;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::snapshot::DiskSnapshot;
+use crate::core::storage::DiskSnapshot;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;

@@ -4,13 +4,12 @@
 //! bytes that were sent and that no receipt of the target has confirmed yet. Whatever is under way
 //! when the domU is suspended makes its pause longer.
 
-use crate::core::migration::stream::CopyRound;
-use crate::core::wire::WireTotals;
 use crate::core::wire::choice::{Backlog, PackingChooser};
 use crate::core::wire::frames::{FrameEncoder, Packing, Piece};
 use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::pace;
 use crate::core::wire::receipts::RecentReceipts;
+use crate::core::wire::stream::CopyRound;
+use crate::core::wire::{WireTotals, pace};
 use crate::system::real::{RealSystem, steady_now};
 use crate::system::wire::bandwidth::Bandwidth;
 use crate::system::wire::intake::PieceLabel;

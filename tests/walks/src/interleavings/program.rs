@@ -14,14 +14,13 @@ use xen_drbd::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, ResourceCo
 use xen_drbd::core::message::Message;
 use xen_drbd::core::names::{DomuName, ResourceName};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::snapshot::{DiskSnapshot, Promoter};
 use xen_drbd::core::start::claim::{
     ClaimStep, NewDomuState, Proof, check_after_promotion, has_runtime_options, new_domu_state,
     options_during_claim,
 };
-use xen_drbd::core::start::{Decision, StartFacts, decide};
-use xen_drbd::core::start::{PeerAnswers, StartCause};
+use xen_drbd::core::start::{Decision, PeerAnswers, StartCause, StartFacts, decide};
 use xen_drbd::core::status_file::Moment;
+use xen_drbd::core::storage::{DiskSnapshot, Promoter};
 use xen_drbd::core::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::drbd::argv;
 

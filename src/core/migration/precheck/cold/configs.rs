@@ -8,11 +8,12 @@
 
 use super::config_owner;
 use crate::core::advice::Advice;
-use crate::core::lifecycle::configs::{self, config_disks};
-use crate::core::migration::precheck::{self, Check, Checks, Objection};
+use crate::core::check::Check;
+use crate::core::lifecycle::configs;
+use crate::core::migration::precheck::{self, Checks, Objection};
 use crate::core::names::ResourceName;
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, own_resources_of};
-use crate::core::storage::DiskKind;
+use crate::core::snapshot::{DomuSnapshot, config_disks};
+use crate::core::storage::{DiskKind, DiskSnapshot, own_resources_of};
 use crate::msg;
 
 impl Checks<'_> {

@@ -13,18 +13,21 @@
 //! 6. The target's config does not differ from the source's in a way that matters.
 
 mod configs;
+mod permission;
 mod starts;
 
 use crate::core::advice::Advice;
 use crate::core::asked::IfRequested;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::lifecycle::permission;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{self, Check, Checks, Objection};
-use crate::core::migration::{Migration, Transfer, thirds};
-use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, own_resources_of};
+use crate::core::migration::precheck::{self, Checks, Objection};
+use crate::core::migration::{Migration, Transfer};
+use crate::core::replication::thirds;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage;
+use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::xen::Toolstack;
 use crate::msg;
 

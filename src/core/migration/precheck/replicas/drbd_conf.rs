@@ -5,8 +5,9 @@
 
 use super::{DiskProblem, advice_to_use_hosts_with_disks};
 use crate::core::advice::Advice;
-use crate::core::drbd::{DrbdVersion, connect};
+use crate::core::drbd::DrbdVersion;
 use crate::core::names::HostName;
+use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

@@ -25,12 +25,14 @@ pub(super) use target_data::{differing_blocks_problem, failed_disk_problem};
 pub(crate) use target_data::{objections_of_thirds, thirds_to_ask};
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{Check, Checks};
-use crate::core::snapshot::{DiskSnapshot, Promoter, ResourceSnapshot};
+use crate::core::migration::precheck::Checks;
+use crate::core::snapshot::ResourceSnapshot;
+use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::msg;
 
 /// What is wrong, and what to do.

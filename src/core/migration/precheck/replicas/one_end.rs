@@ -6,11 +6,12 @@
 use super::DiskProblem;
 use crate::core::advice::Advice;
 use crate::core::drbd::{
-    Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension, connect,
+    Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
 };
 use crate::core::fleet::is_resyncing;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

@@ -6,8 +6,9 @@
 //! detached.
 
 use crate::core::drbd::{Disk, Peer};
+use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Checks;
-use crate::core::migration::{Transfer, thirds};
+use crate::core::replication::thirds;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::start::claim::with_data_of_peers;
 

@@ -8,11 +8,12 @@
 
 use super::DiskProblem;
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
-use crate::core::drbd::verify;
-use crate::core::migration::precheck::{Check, Objection};
+use crate::core::migration::precheck::Objection;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
+use crate::core::replication::verify;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

@@ -4,13 +4,14 @@
 //! refuse. The hosts have to make sure themselves that the target may go on with the domU.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
-use crate::core::migration::precheck::{Check, Checks};
-use crate::core::migration::{Transfer, is_older_xen};
+use crate::core::migration::Transfer;
+use crate::core::migration::precheck::Checks;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::start_needs_all_sharing_hosts;
-use crate::core::xen::Toolstack;
+use crate::core::xen::{Toolstack, is_older_xen};
 use crate::msg;
 
 impl Checks<'_> {

@@ -3,12 +3,12 @@
 //! may have something else under that path.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::replicas::DiskProblem;
-use crate::core::migration::precheck::{Check, Checks, Objection, try_later};
-use crate::core::snapshot::DiskSnapshot;
-use crate::core::storage::{DiskAtPath, DiskStack, MappingFault};
+use crate::core::migration::precheck::{Checks, Objection, try_later};
+use crate::core::storage::{DiskAtPath, DiskSnapshot, DiskStack, MappingFault};
 use crate::msg;
 
 impl Checks<'_> {

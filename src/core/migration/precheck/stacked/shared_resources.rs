@@ -2,15 +2,16 @@
 //! on both the source (`here`) and the target (`there`). None of these checks can be ignored.
 
 use crate::core::advice::Advice;
+use crate::core::check::Check;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::{Peer, Role};
+use crate::core::migration::precheck::Checks;
 use crate::core::migration::precheck::replicas::{
     self, DiskProblem, advice_to_restore_link, advice_to_use_hosts_with_disks,
 };
-use crate::core::migration::precheck::{Check, Checks};
+use crate::core::replication::shared::{SharedSplitBrain, check_handover};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::shared::{SharedSplitBrain, check_handover};
 use crate::msg;
 
 impl Checks<'_> {

@@ -6,9 +6,10 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::snapshot::{DiskSnapshot, DomuSnapshot};
+use xen_drbd::core::snapshot::DomuSnapshot;
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use xen_drbd::core::status_file::{MigrationState, Moment, StateEntry};
+use xen_drbd::core::storage::DiskSnapshot;
 
 /// What one host has said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]

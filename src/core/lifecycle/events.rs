@@ -13,11 +13,12 @@
 //! out. For example, a `stop` saves its mark here and on each other host that needs it. If a
 //! *required* write fails, the later ones are not made. After an *optional* one they are.
 
-use super::{DesiredState, takeover};
+use super::takeover;
 use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
-use crate::core::lifecycle::notes::{self, StopMark, Takeover};
 use crate::core::names::{DomuName, HostName};
+use crate::core::notes::{self, StopMark, Takeover};
+use crate::core::placement::DesiredState;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 
 /// Something that has happened to a domU.

@@ -6,10 +6,10 @@
 //! [`ListTransfer`], and the standby answers with a [`ListReceipt`]. Below, "the host" is the one
 //! that the list describes, and the *boot folder* has the configs that `xen-drbd-auto` starts.
 
-use super::volumes::SharedVolume;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
-use crate::core::lifecycle::notes::StopMark;
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::notes::StopMark;
+use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -231,4 +231,26 @@ impl ListedDomu {
             format!("{BOOT_FOLDER}/{domu}.cfg")
         }
     }
+}
+
+/// Compares the volumes of the config here, `configured`, with those that the lists of other hosts
+/// say the domU has used. Returns a used volume that the config lacks, which suggests that the
+/// config is out of date. `None` as soon as one list agrees with the config, because that list may
+/// be the newest.
+pub(crate) fn volume_missing_from_config<'a>(
+    lists: &'a ReceivedLists,
+    domu: &DomuName,
+    configured: &[SharedVolume],
+) -> Option<&'a SharedVolume> {
+    let mut found = None;
+    for listed in lists.values().filter_map(|list| list.current_record(domu)) {
+        if !listed.volumes_in_use.is_empty() {
+            found = first_not_in(&listed.volumes_in_use, configured);
+            if found.is_none() {
+                // This list agrees with the config.
+                break;
+            }
+        }
+    }
+    found
 }

@@ -7,7 +7,8 @@
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DiskOnHost, DomuOnHost};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;

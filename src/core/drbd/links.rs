@@ -8,8 +8,7 @@
 //! resource as drbd.conf defines it.
 
 use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
-use crate::core::inventory::Inventory;
-use crate::core::names::{HostName, ResourceName, add_host, has_host};
+use crate::core::names::{HostName, ResourceName};
 use std::collections::HashMap;
 
 /// Another host of a resource, as one host sees it.
@@ -75,7 +74,7 @@ pub(crate) fn is_connected_to_partner(
 }
 
 /// The links of all these replicas, each with the name of its resource.
-fn all_links<'a>(
+pub(crate) fn all_links<'a>(
     replicas: &'a [Replica],
     configured: &[ResourceConfig],
 ) -> Vec<(&'a ResourceName, DrbdLink<'a>)> {
@@ -92,51 +91,8 @@ fn all_links<'a>(
     all
 }
 
-impl Inventory {
-    /// The links of all resources of this host.
-    pub fn links(&self) -> impl Iterator<Item = DrbdLink<'_>> {
-        let all = all_links(&self.replicas, &self.configured);
-        all.into_iter().map(|(_, link)| link)
-    }
-
-    pub(crate) fn resource_connected_to(&self, host: &HostName) -> Option<&ResourceName> {
-        resource_connected_to(&self.replicas, &self.configured, host)
-    }
-
-    /// The hosts among `hosts` that may have a replica of one of this host's resources, and to
-    /// which no resource is connected.
-    pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
-        let (connected, unconnected): (Vec<_>, Vec<_>) =
-            self.links().partition(DrbdLink::is_connected);
-        let named_in_drbd_conf = self.drbd_peer_hosts();
-        let mut found = hosts.to_vec();
-        // A host may have a replica if drbd.conf names it, even for a resource that is not up. It
-        // may also be at the end of an unconnected link for which no host is named, as with
-        // `floating`.
-        found.retain(|host| {
-            has_host(&named_in_drbd_conf, host)
-                || unconnected.iter().any(|link| link.may_lead_to(host))
-        });
-        // A connection rules a host out only if it is certain which host is at its other end.
-        for connected_host in connected.iter().filter_map(DrbdLink::host) {
-            found.retain(|host| !host.same_host(connected_host));
-        }
-        found
-    }
-
-    /// The other hosts that drbd.conf names for the resources of this host.
-    pub(crate) fn drbd_peer_hosts(&self) -> Vec<HostName> {
-        let sections = self.configured.iter().flat_map(|config| &config.peers);
-        let mut hosts = Vec::new();
-        for host in sections.flat_map(hosts_of_section) {
-            add_host(&mut hosts, &host);
-        }
-        hosts
-    }
-}
-
 /// The hosts that a section of drbd.conf names.
-fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
+pub(crate) fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
     // Snapshots of the first release have no `hosts`, and at most one `name`.
     let names = if section.hosts.is_empty() {
         section.name.as_slice()

@@ -16,10 +16,11 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::generation::DataGeneration;
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role, verify};
-use crate::core::fleet::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::replication::verify;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 

@@ -9,11 +9,11 @@ mod split_brain;
 pub(crate) use split_brain::SharedSplitBrain;
 
 use crate::core::advice::Advice;
-use crate::core::drbd::connect;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{ConfiguredPeer, Disk, Replica, ResourceConfig, Role};
-use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
+use crate::core::replication::connect;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 

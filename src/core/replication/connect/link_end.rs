@@ -3,9 +3,9 @@
 //! Each constructor stands for one source of knowledge: a host's snapshot, a link that leads to a
 //! host, or nothing at all.
 
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::fleet::DrbdLink;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};

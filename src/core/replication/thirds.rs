@@ -16,10 +16,11 @@
 //! not been connected since, and cannot have started web.
 
 use crate::core::contact::Ability;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
-use crate::core::fleet::DrbdLink;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, own_resources_of};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::storage::own_resources_of;
 
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads

@@ -3,7 +3,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::standby::volumes::SharedVolume;
+use crate::core::storage::volumes::SharedVolume;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

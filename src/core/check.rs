@@ -1,7 +1,6 @@
 //! The names of the checks before a migration, and what `--json` says of each.
 
 use crate::core::message::Message;
-use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;
@@ -190,9 +189,10 @@ impl FromStr for Check {
 
 /// The checks to report as passed when there is no objection: all that could be made, except the
 /// ignored ones.
-pub(crate) fn passed_checks(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
+pub(crate) fn passed_checks(has_target_answered: bool, ignored: &[Check]) -> Vec<Check> {
     let all = Check::ALL.into_iter();
-    let made = all.filter(|(_, _, needed)| there.is_some() || *needed == SnapshotsNeeded::Source);
+    let made =
+        all.filter(|(_, _, needed)| has_target_answered || *needed == SnapshotsNeeded::Source);
     made.map(|(check, ..)| check)
         .filter(|check| !ignored.contains(check))
         .collect()

@@ -1,10 +1,7 @@
 //! The volumes and images of a domU on a shared resource. All domUs there have the same resource,
 //! so only these tell whether a config has the right disks.
 
-use super::list::ReceivedLists;
-use crate::core::names::DomuName;
-use crate::core::snapshot::DiskSnapshot;
-use crate::core::storage::DiskKind;
+use crate::core::storage::{DiskKind, DiskSnapshot};
 use serde::{Deserialize, Serialize};
 
 /// A disk on a shared resource to which a domU writes.
@@ -40,26 +37,4 @@ pub(crate) fn first_not_in<'a>(
         let mut others = others.iter();
         !others.any(|other| other.path == volume.path || other.identity == volume.identity)
     })
-}
-
-/// Compares the volumes of the config here, `configured`, with those that the lists of other hosts
-/// say the domU has used. Returns a used volume that the config lacks, which suggests that the
-/// config is out of date. `None` as soon as one list agrees with the config, because that list may
-/// be the newest.
-pub(crate) fn volume_missing_from_config<'a>(
-    lists: &'a ReceivedLists,
-    domu: &DomuName,
-    configured: &[SharedVolume],
-) -> Option<&'a SharedVolume> {
-    let mut found = None;
-    for listed in lists.values().filter_map(|list| list.current_record(domu)) {
-        if !listed.volumes_in_use.is_empty() {
-            found = first_not_in(&listed.volumes_in_use, configured);
-            if found.is_none() {
-                // This list agrees with the config.
-                break;
-            }
-        }
-    }
-    found
 }

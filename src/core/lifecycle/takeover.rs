@@ -12,8 +12,8 @@
 //! proves to be the home.
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost};
-use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{HostName, add_host, has_host};
+use crate::core::notes::Takeover;
 use crate::core::status_file::MigrationState;
 
 /// The takeover that `runner` should have; `None` if it needs none.

@@ -4,11 +4,12 @@
 //! may have the newest data of some of them, and no side can simply be discarded.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::connect;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::replication::connect;
+use crate::core::replication::write_reach::WriteReach;
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
 

@@ -23,9 +23,9 @@ pub(crate) use advice::{
 };
 pub(crate) use link_end::LinkEnd;
 
+use crate::core::drbd::links::links;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::fleet::links;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::msg;

@@ -2,8 +2,8 @@
 
 use super::{ConnectRefusal, may_adjust};
 use crate::core::advice::Advice;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
-use crate::core::fleet::DrbdLink;
 use crate::core::names::ResourceName;
 use crate::msg;
 

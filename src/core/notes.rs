@@ -5,7 +5,6 @@
 use crate::core::dead_host::BitmapUuids;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -151,25 +150,6 @@ impl StopMark {
 /// The mark that counts among these.
 pub(crate) fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Option<&'a StopMark> {
     marks.into_iter().max_by_key(|mark| mark.rank())
-}
-
-impl DomuSnapshot {
-    pub fn mark(&self) -> Option<&StopMark> {
-        self.notes.as_ref()?.mark.as_ref()
-    }
-
-    pub(crate) fn abandoned_data(&self) -> &[AbandonedData] {
-        self.notes.as_ref().map_or(&[], |notes| &notes.abandoned)
-    }
-
-    pub(crate) fn takeover(&self) -> Option<&Takeover> {
-        self.notes.as_ref()?.takeover.as_ref()
-    }
-
-    /// Whether this host was told to keep the domU off.
-    pub(crate) fn is_kept_off(&self) -> bool {
-        self.mark().is_some_and(|mark| mark.off)
-    }
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 //!
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
-use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{ResourceName, join};
+use crate::core::notes::{StopMark, Takeover};
 use crate::core::protocol::{decode_hex, hex};
 use std::time::Duration;
 

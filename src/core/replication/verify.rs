@@ -4,11 +4,11 @@
 //! nothing, and both disks stay UpToDate. The repair copies these blocks from the sound disk.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, may_connect};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig, Role};
-use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::HostName;
+use crate::core::replication::connect::{self, ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 

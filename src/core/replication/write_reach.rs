@@ -5,7 +5,7 @@
 //! are connected. They have diverged if they are not, and each is cut off from a disk that the
 //! other writes to.
 
-use super::links::DrbdLink;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{HostName, has_host};
 
 /// The hosts that get the writes of one host, and those that miss them.

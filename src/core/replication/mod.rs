@@ -1,0 +1,15 @@
+//! What follows from the replicas that several hosts show of one resource.
+//!
+//! * [`connect`]: whether two replicas may connect.
+//! * [`mismatch`] and [`verify`]: whether connected disks agree.
+//! * [`missing_in_kernel`]: what the kernel lacks of drbd.conf.
+//! * [`thirds`]: what changes while a third replica is away.
+//! * [`shared`] and [`write_reach`]: a resource with two Primaries, and whether they have diverged.
+
+pub(crate) mod connect;
+pub(crate) mod mismatch;
+mod missing_in_kernel;
+pub(crate) mod shared;
+pub(crate) mod thirds;
+pub(crate) mod verify;
+pub(crate) mod write_reach;
