@@ -319,6 +319,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         busy_domus: vec![],
         receiving: vec![],
         awaiting_autostart: vec![],
+        last_seen_elsewhere: Default::default(),
         snapshots: vec![],
         problems: vec![],
         configured: vec![],

@@ -144,7 +144,7 @@ fn hosts_for_new_entry(
     }
     let runs_here = snapshot.running_domain().is_some();
     // A domU has only one home.
-    if let Some(home) = peer_with_entry(fleet, domu) {
+    if let Some(home) = fleet.other_host_with_own_entry(domu) {
         if runs_here {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = OwnCommand::Rebalance.to_string();
@@ -186,14 +186,6 @@ fn hosts_for_new_entry(
     };
     console.print_message(To::Err, &text);
     Ok(None)
-}
-
-/// Another host whose table has an entry for the domU.
-fn peer_with_entry<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
-    // The first inventory is that of this host.
-    let mut peers = fleet.inventories().into_iter().skip(1);
-    let home = peers.find(|peer| peer.table_entries.iter().any(|entry| entry.domu == *domu))?;
-    Some(&home.host)
 }
 
 /// Tells the operator what to run now that the table has new entries, which name these `peers`.

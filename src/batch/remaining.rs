@@ -52,7 +52,7 @@ pub(super) fn remaining_domains(
     let table = &host_state.table;
     let table_domus = table.entries.iter().map(|entry| entry.domu.clone());
     let mut known_domus: Vec<DomuName> = table_domus.chain(table.faulty_domus()).collect();
-    known_domus.extend(host_state.takeovers_in_force(system).keys().cloned());
+    known_domus.extend(host_state.domus_of_other_homes(system));
     let mut found: Vec<RemainingDomain> = Vec::new();
     for domain in &host_state.domains {
         let is_dom0 = domain.id == 0;
@@ -85,7 +85,7 @@ pub(super) fn remaining_domains(
 }
 
 /// How a domain counts. `None` for the old domain of a domU that migrates or has migrated away.
-/// `known_domus` are those in the table, and those that this host has taken over.
+/// `known_domus` are those in the table, and those that this host has for other homes.
 fn classify_domain(
     domain: &Domain,
     state_entries: &[StateEntry],

@@ -36,15 +36,11 @@ impl BatchRun<'_> {
                 let in_table = table.entries.iter().map(|entry| entry.domu.clone());
                 let with_faulty_entry = table.faulty_domus();
                 let visiting = self.domus_in_state_or_in_flight(MigrationState::Visiting);
-                let taken_over = self
-                    .here
-                    .takeovers_in_force(self.context.system)
-                    .keys()
-                    .cloned();
+                let of_other_homes = self.here.domus_of_other_homes(self.context.system);
                 in_table
                     .chain(with_faulty_entry)
                     .chain(visiting)
-                    .chain(taken_over)
+                    .chain(of_other_homes)
                     .collect()
             }
             BatchRequest::Reverse(_) => self.domus_in_state_or_in_flight(MigrationState::Away),

@@ -61,6 +61,10 @@ pub struct ListedDomu {
     /// The host for which this one keeps the domU, after a migration or a failover.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<HostName>,
+    /// The host is its home, and has last seen it in use on another host, to which no migration
+    /// had taken it. Only the host itself reads this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_last_seen_elsewhere: bool,
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
@@ -195,11 +199,27 @@ impl DomuList {
     /// Whether the host of this list is the domU's home.
     pub(crate) fn has_entry(&self, domu: &DomuName) -> bool {
         self.current_record(domu)
-            .is_some_and(|listed| listed.entry.is_some())
+            .is_some_and(ListedDomu::is_from_home)
     }
 }
 
 impl ListedDomu {
+    /// Whether the host of this record is the domU's home. Only the home lists a table entry.
+    pub(crate) fn is_from_home(&self) -> bool {
+        self.entry.is_some()
+    }
+
+    /// Whether the sender of this record was the domU's home, if the standby that has the record is
+    /// its home now.
+    pub(crate) fn is_from_former_home(&self) -> bool {
+        // A visitor has this flag only from an earlier record of its host as the home.
+        if self.is_visitor {
+            return self.starts_at_boot;
+        }
+        // A removed record counts only if the domU has moved from the sender to the standby.
+        !self.is_taken_over && (!self.is_removed || self.has_moved_to_standby)
+    }
+
     /// Whether the domU starts at boot, and its config is or was in the boot folder. That leaves
     /// out a domU that starts at boot only because of a takeover, and never had its config there.
     pub(crate) fn starts_from_boot_folder(&self) -> bool {
@@ -211,7 +231,7 @@ impl ListedDomu {
     /// still be set.
     pub(crate) fn has_lost_start_at_boot(&self, earlier: &ListedDomu) -> bool {
         earlier.starts_from_boot_folder()
-            && self.entry.is_some()
+            && self.is_from_home()
             && !self.is_removed
             && !self.starts_at_boot
             && !self.was_in_boot_folder
@@ -253,4 +273,10 @@ pub(crate) fn volume_missing_from_config<'a>(
         }
     }
     found
+}
+
+/// The hosts whose lists have the domU as their own.
+pub(crate) fn listed_homes<'a>(lists: &'a ReceivedLists, domu: &DomuName) -> Vec<&'a HostName> {
+    let with_entry = lists.iter().filter(|(_, list)| list.has_entry(domu));
+    with_entry.map(|(host, _)| host).collect()
 }

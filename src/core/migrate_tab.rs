@@ -63,14 +63,6 @@ pub struct Table {
     pub is_missing: bool,
 }
 
-impl TableEntry {
-    /// Whether the entry makes `us` the domU's home. A home lists only other hosts, so an entry
-    /// that names `us` was copied from the home.
-    pub(crate) fn makes_home(&self, us: &HostName) -> bool {
-        !self.hosts.iter().any(|host| host.same_host(us))
-    }
-}
-
 impl Table {
     /// Whether the file is missing or empty, as after a crash or on a full disk.
     pub(crate) fn is_missing_or_empty(&self) -> bool {

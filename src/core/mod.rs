@@ -28,13 +28,12 @@
 //!
 //! * **table entry**: a line of `migrate-tab.txt` (`TableEntry`). **state entry**: a line of the
 //!   state file, `migrate-status.txt` (`StateEntry`).
-//! * **own entry**: a table entry that does not name this host as a target (`has_own_entry`). One
+//! * **own entry**: a table entry that does not name this host as a target (`is_own_entry`). One
 //!   that does was copied from the home.
 //! * To **forward** a visitor is to send it on to a third host. That leaves a **forwarding entry**:
 //!   the state entry `Passed`. A table entry may serve only to forward, and so proves no home.
-//! * The tests for **home**: `is_home` goes by the host's state entry, or without one by an own
-//!   entry; `DomuSnapshot::is_at_home` is the same test. `is_home_by_table` requires that and an
-//!   own entry. `Domu::is_at_home` is about location: a host or DRBD shows the domU on its home.
+//! * **home**: `placement/home.rs` says whose domU it is. **namesake**: another guest of the same
+//!   name, with another home and other disks (`Namesake`).
 //! * **domains** of a domU: what `xl list` shows of it on one host. A migration gives them names
 //!   such as `web--incoming`.
 //! * **stop mark**: the record of the last `stop` or `start` (`StopMark`). **takeover**: the record

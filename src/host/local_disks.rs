@@ -5,16 +5,14 @@
 use crate::core::names::DomuName;
 use crate::core::start::local_disks;
 use crate::host::context::Context;
-use crate::host::observe::{hostname, inspect};
-use crate::host::store::migrate_tab;
-use crate::system::System;
+use crate::host::observe::{inspect, placement};
 
 /// Prints and logs a warning for each disk outside DRBD, unless this is the host on which those
 /// disks have the domU's data.
 pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
     // Most starts are at home, and need not wait for an inspection of the host.
-    if is_home(system, domu) {
+    if placement::ask_files(system, domu, |records| records.is_home()) {
         return;
     }
     let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
@@ -29,13 +27,4 @@ pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
         system.log(&format!("{domu}: {}", warning.english()));
         context.warn(warning);
     }
-}
-
-fn is_home(system: &dyn System, domu: &DomuName) -> bool {
-    let (Ok(this_host), Ok(table)) = (hostname::host(system), migrate_tab::read(system)) else {
-        return false;
-    };
-    table
-        .entry(domu)
-        .is_some_and(|entry| entry.makes_home(&this_host))
 }

@@ -5,12 +5,14 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Domu, Fleet, Problem};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::names::{DomuName, HostName};
+use crate::core::placement::HostRecords;
 use crate::core::start::StartCause;
 use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
@@ -49,6 +51,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     if let Some(host) = rebooting_or_running_elsewhere(&domu) {
         context.out(msg!("{} is already running on {}.", name, host));
     } else {
+        refuse_beside_namesake(&domu)?;
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
@@ -74,6 +77,19 @@ fn rebooting_or_running_elsewhere<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName
         return None;
     }
     current.running_domain().map(|_| current.host)
+}
+
+/// Refuses to create a domain while another guest of this name runs.
+fn refuse_beside_namesake(domu: &Domu<'_>) -> CommandResult<()> {
+    match domu.running_namesake_note() {
+        Some(note) if domu.here().domains.is_empty() => Err(refusal_with(&domu.name, note)),
+        _ => Ok(()),
+    }
+}
+
+fn refusal_with(name: &DomuName, note: Note) -> Failure {
+    let refusal = single::not_started(name, Exit::Refused, note.what);
+    note.advice.into_iter().fold(refusal, Failure::with_advice)
 }
 
 /// Takes a domU that has ended while it was away out of the state files. As long as the entry here
@@ -133,13 +149,11 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     let status = LocalStatus::inspect(context, std::slice::from_ref(name)).ok()?;
     let mut problems = status.fleet.domu(name).problems().into_iter();
     let problem = problems.find(|found| matches!(found.problem, Problem::DiskUsedBy(..)))?;
-    let note = problem.note(&status.fleet.here.host);
-    let refusal = single::not_started(name, failure.exit, note.what);
-    Some(note.advice.into_iter().fold(refusal, Failure::with_advice))
+    Some(refusal_with(name, problem.note(&status.fleet.here.host)))
 }
 
-/// Warns if the domU was started here although its home is another host. Unlike a visitor, it has
-/// no state entry here, so `migrate ALL` does not move it. `domu` is from before the start.
+/// Warns if the domU was started here although its home is another host. `domu` is from before
+/// the start.
 fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
     let Some(home) = domu.home().filter(|home| !home.same_host(here.host)) else {
@@ -147,12 +161,15 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     };
     let is_in_state_file = here.state_entry.is_some();
     let was_here_already = !here.domains.is_empty();
-    if is_in_state_file || was_here_already {
+    let is_taken_over = placement::has_takeover(context.system, name);
+    // While the home is lost, this is where the domU belongs.
+    let stands_in_for_home = is_taken_over && domu.on(home).is_none();
+    if is_in_state_file || was_here_already || stands_in_for_home {
         return;
     }
     let mut text = msg!("Warning: the home of {} is {}.", name, home);
     // At boot, a host starts the domUs of its config folder, and those that it has taken over.
-    if !here.has_config_for_boot && !placement::has_takeover(context.system, name) {
+    if !here.has_config_for_boot && !is_taken_over {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
     // The advice is to type `reverse` on the home. If the home has answered that it is in
@@ -171,7 +188,11 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.
 /// The others get it with the list.
 fn send_config_to_older_standbys(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
-    let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
+    let Some(here) = domu
+        .here()
+        .snapshot
+        .filter(|here| HostRecords::of(here).is_home())
+    else {
         return;
     };
     let disks = &domu.here().disks;

@@ -14,18 +14,19 @@ use crate::core::migration::outcome::Outcome;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
+use crate::host::observe::placement::ask_files;
 use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The hosts to which a domU that was taken over may migrate, for lack of a table entry: its home,
-/// and the other hosts with its disks. For any other domU there are none, and this host is not even
-/// inspected.
+/// The hosts to which a domU of another home may migrate, for lack of a table entry. For a domU
+/// that is at home or has migrated here there are none, and this host is not even inspected.
 pub(crate) fn fallback_hosts(
     context: Context<'_>,
     domu: &DomuName,
 ) -> CommandResult<Vec<HostName>> {
-    if !has_takeover(context.system, domu) {
+    let is_home_known = ask_files(context.system, domu, |records| records.home().is_some());
+    if is_home_known && !has_takeover(context.system, domu) {
         return Ok(Vec::new());
     }
     Ok(session::host_state(context)?.fallback_hosts(context.system, domu))

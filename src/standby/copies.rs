@@ -52,7 +52,7 @@ pub(crate) fn make_if_missing(
     };
     let (config, _) = host_state.find_config(system, domu);
     // The home makes no copy, because there the operator removes the config to remove the domU.
-    if config.is_some() || is_home(host_state, domu) {
+    if config.is_some() || host_state.records_of_files(domu).is_home() {
         return false;
     }
     let texts = domu_lists::received_configs(system, host);
@@ -73,8 +73,7 @@ pub(super) fn hide_replaced(
     own_list: &DomuList,
 ) -> Result<(), Message> {
     for (domu, listed) in own_list.current_records() {
-        let is_home_here = listed.entry.is_some();
-        if is_home_here
+        if listed.is_from_home()
             && config_copies::has_copy(system, domu)
             && !host_state.has_other_home(system, domu)
             && has_operators_file(system, host_state, domu)
@@ -89,9 +88,4 @@ pub(super) fn hide_replaced(
 fn has_operators_file(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
     let (config, _) = host_state.find_config(system, domu);
     config.is_some_and(|config| !config.is_copy())
-}
-
-fn is_home(host_state: &HostState, domu: &DomuName) -> bool {
-    let entry = host_state.table.entry(domu);
-    entry.is_some_and(|entry| entry.makes_home(&host_state.host))
 }

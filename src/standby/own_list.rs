@@ -9,7 +9,7 @@ use crate::core::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::placement::{Home, Placement, Whereabouts};
+use crate::core::placement::{Home, Placement, Whereabouts, is_own_entry};
 use crate::core::protocol::hex;
 use crate::core::standby::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
@@ -107,7 +107,7 @@ fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<Listed
     let table = &host_state.table;
     match table.entry(domu) {
         // The entry has this host among its targets, so it was copied from the real home.
-        Some(entry) if !entry.makes_home(&host_state.host) => FileLookup::Missing,
+        Some(entry) if !is_own_entry(&host_state.host, &entry.hosts) => FileLookup::Missing,
         Some(entry) => FileLookup::Found(ListedEntry {
             hosts: entry.hosts.clone(),
             options: entry.options.clone(),
@@ -193,6 +193,8 @@ fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Pre
         Presence::DomainHere(resources.map(|names| names.into_iter().cloned().collect()))
     } else if host_state.is_written_elsewhere(system, domu) {
         Presence::UsedElsewhere
+    } else if host_state.is_unused_everywhere(system, domu) {
+        Presence::Stopped
     } else {
         Presence::NotSeen
     }

@@ -6,12 +6,13 @@
 
 use super::hosts::{AnswerStatus, Fleet};
 use super::location::Location;
+use super::namesakes::Namesake;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{DomuName, HostName};
 use crate::core::notes::StopMark;
-use crate::core::placement::{Home, Placement};
+use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StateEntry};
 
@@ -22,9 +23,10 @@ pub struct Domu<'a> {
     /// What each host has of the domU, this host first.
     pub hosts: Vec<DomuOnHost<'a>>,
     pub location: Location<'a>,
-    /// Where it belongs, by the files of these hosts. The lists that they have received are not
-    /// considered.
+    /// Where it belongs, by the files of these hosts and the lists that they have received.
     pub placement: Placement,
+    /// The other guests with this name. Their hosts count as having nothing of this one.
+    pub namesakes: Vec<Namesake>,
     /// The fleet that the domU is part of. `None`: there are only the snapshots in `hosts`.
     pub(super) fleet: Option<&'a Fleet>,
 }
@@ -41,6 +43,7 @@ impl<'a> Domu<'a> {
             placement: Placement::resolve(&records),
             hosts,
             location: Location::NotFound,
+            namesakes: Vec::new(),
             fleet,
         };
         domu.location = domu.locate();
@@ -65,7 +68,10 @@ impl<'a> Domu<'a> {
     pub(crate) fn with_local_snapshot(&self, here: &'a DomuSnapshot) -> Domu<'a> {
         let mut hosts = self.hosts.clone();
         hosts[0] = DomuOnHost::of(here);
-        Domu::new(self.name.clone(), hosts, self.fleet)
+        Domu {
+            namesakes: self.namesakes.clone(),
+            ..Domu::new(self.name.clone(), hosts, self.fleet)
+        }
     }
 }
 
@@ -143,15 +149,16 @@ impl<'a> Domu<'a> {
 impl<'a> Domu<'a> {
     /// The home, if something names it.
     pub fn home(&self) -> Option<&HostName> {
-        match &self.placement.home {
-            Home::Here => Some(self.here().host),
-            Home::On(host) => Some(host),
-            Home::Unnamed | Home::Unknown => None,
-        }
+        self.placement.home_name(self.here().host)
+    }
+
+    /// What the files of each host say about it, this host first.
+    pub(crate) fn records(&self) -> Vec<HostRecords<'a>> {
+        self.hosts.iter().map(DomuOnHost::records).collect()
     }
 
     /// Whether a host or DRBD shows the domU on its home. A state file alone does not count.
-    pub(super) fn is_at_home(&self) -> bool {
+    pub(super) fn is_seen_on_home(&self) -> bool {
         let is_seen = matches!(self.location, Location::On(..) | Location::PrimaryOn(_));
         match (self.location.host(), self.home()) {
             (Some(host), Some(home)) => is_seen && host.same_host(home),

@@ -10,6 +10,7 @@
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host/` |
 //! | what all hosts have of it | [`Domu`] | `domu.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing/` |
+//! | whether another guest has its name | [`Domu::namesakes`] | `namesakes.rs` |
 //! | where it is | [`Location`] | `location.rs` |
 //! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
 //! | where it belongs | [`Domu::placement`] | `../placement` |
@@ -45,6 +46,7 @@ mod listing;
 mod location;
 mod lost_entries;
 mod mismatches;
+mod namesakes;
 mod on_host;
 mod orphans;
 mod problem;
@@ -73,6 +75,7 @@ pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use location::Location;
+pub use namesakes::Namesake;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
 pub(crate) use orphans::Orphans;

@@ -4,6 +4,7 @@
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
+use super::Namesake;
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
@@ -51,6 +52,8 @@ pub enum Problem {
     SecondDomain(Domain),
     /// Both hosts list the domU as their own.
     TwoHomes(HostName, HostName),
+    /// Another guest has the same name.
+    Namesake(Namesake),
     /// The domU still counts as a visitor from the given host, but its only table entry is now
     /// here, where it runs.
     RehomedWhileAway(HostName),
@@ -364,6 +367,7 @@ impl Problem {
                 self,
                 Problem::SecondDomain(_)
                     | Problem::TwoHomes(..)
+                    | Problem::Namesake(_)
                     | Problem::RehomedWhileAway(_)
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
@@ -417,6 +421,7 @@ impl DomuProblem {
             Problem::SecondDomain(domain) => {
                 msg!("second domain on {}: {}", self.host, domain.describe())
             }
+            Problem::Namesake(namesake) => namesake.describe(),
             Problem::TwoHomes(one, other) => {
                 msg!("both {} and {} list it as their own", one, other)
             }

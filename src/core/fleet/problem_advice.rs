@@ -9,6 +9,7 @@
 //! shows more, and `Do` an instruction in words. `.on(host)` says where to type the command.
 //! Without it, that is the host on which the problem is seen, `self.host`.
 
+use super::Namesake;
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
 use crate::core::advice::{Advice, advice_to_pause_all};
 use crate::core::command::OwnCommand;
@@ -80,6 +81,7 @@ impl DomuProblem {
             Problem::TwoHomes(..) => vec![Advice::Do(msg!(
                 "Delete its line on the one that is not its home."
             ))],
+            Problem::Namesake(_) => vec![Namesake::advice()],
             Problem::SecondDomain(_) => vec![recover],
             Problem::RehomedWhileAway(former_home) => self.advice_for_new_home(former_home),
             Problem::NotFound => vec![OwnCommand::Check.as_see()],

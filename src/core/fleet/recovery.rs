@@ -52,7 +52,7 @@ impl Domu<'_> {
         // Only an entry that says where the domU went is corrected. If the domU is back at home, or
         // in a migration, another host name would not make the entry right.
         let was_sent_away = here.sent_to().is_some();
-        if !was_sent_away || self.is_in_migration() || self.is_at_home() {
+        if !was_sent_away || self.is_in_migration() || self.is_seen_on_home() {
             return None;
         }
         let host = self.location.host()?;

@@ -3,9 +3,12 @@
 //! That is how a domU gets a new home while it is away. The tables then name the new home, but the
 //! state files still name the former one.
 
+use super::Fleet;
 use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
+use crate::core::names::DomuName;
 use crate::core::names::HostName;
+use crate::core::placement::is_own_entry;
 use crate::core::status_file::MigrationState;
 
 impl Domu<'_> {
@@ -36,6 +39,19 @@ impl Domu<'_> {
             .fleet
             .and_then(|fleet| fleet.here.received_lists.get(home));
         let listed = list.and_then(|list| list.current_record(&self.name));
-        listed.is_some_and(|listed| listed.entry.is_none() && !listed.is_visitor)
+        listed.is_some_and(|listed| !listed.is_from_home() && !listed.is_visitor)
+    }
+}
+
+impl Fleet {
+    /// Another host that has answered, and whose table has the domU as its own.
+    pub(crate) fn other_host_with_own_entry(&self, domu: &DomuName) -> Option<&HostName> {
+        for other in self.inventories().into_iter().skip(1) {
+            let entry = other.table_entries.iter().find(|entry| entry.domu == *domu);
+            if entry.is_some_and(|entry| is_own_entry(&other.host, &entry.hosts)) {
+                return Some(&other.host);
+            }
+        }
+        None
     }
 }

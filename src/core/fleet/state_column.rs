@@ -124,7 +124,7 @@ impl Domu<'_> {
     /// Whether the domU is away from its home, and the host that runs this command is either that
     /// home or has forwarded the domU.
     fn has_left_this_host(&self) -> bool {
-        if self.is_at_home() {
+        if self.is_seen_on_home() {
             return false;
         }
         let here = self.here();

@@ -78,6 +78,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         busy_domus: vec![],
         receiving: vec![],
         awaiting_autostart: vec![],
+        last_seen_elsewhere: Default::default(),
         snapshots: vec![],
         problems: vec![],
         configured: vec![],

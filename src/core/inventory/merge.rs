@@ -18,6 +18,7 @@ impl Inventory {
             busy_domus,
             receiving,
             awaiting_autostart,
+            last_seen_elsewhere,
             snapshots,
             problems,
             configured,
@@ -52,6 +53,7 @@ impl Inventory {
         self.state_entries.extend(state_entries);
         self.table_entries.extend(table_entries);
         self.awaiting_autostart.extend(awaiting_autostart);
+        self.last_seen_elsewhere.extend(last_seen_elsewhere);
         self.snapshots.extend(snapshots);
         self.marks.extend(marks);
         self.damaged_marks.extend(damaged_marks);

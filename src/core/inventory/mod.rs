@@ -38,7 +38,7 @@ use crate::core::stored_note::StoredNote;
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// What an [`Inventory`] is to cover.
@@ -99,6 +99,9 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "waiting")]
     pub awaiting_autostart: Vec<DomuName>,
+    /// The domUs of this host that it has last seen on a host to which they had not migrated.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub last_seen_elsewhere: BTreeSet<DomuName>,
     /// The snapshots of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ends")]

@@ -11,6 +11,7 @@ use crate::core::contact::Ability;
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
 use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
 use crate::core::xen::Toolstack;
@@ -170,7 +171,7 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
         return None;
     }
     // Only the home offers or hides a config, and only on a peer whose release can do that.
-    if !here.is_at_home() || !there.capabilities().supports(Ability::Lifecycle) {
+    if !HostRecords::of(here).is_home() || !there.capabilities().supports(Ability::Lifecycle) {
         return None;
     }
     let config_there = there.config.found()?;
@@ -214,7 +215,7 @@ pub(crate) fn advice_to_compare_configs() -> Advice {
 
 /// The next step to make the configs on two hosts the same, when neither is a copy.
 pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
-    let (home, peer) = if one.is_at_home() {
+    let (home, peer) = if HostRecords::of(one).is_home() {
         (one, other)
     } else {
         (other, one)

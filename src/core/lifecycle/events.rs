@@ -13,12 +13,11 @@
 //! out. For example, a `stop` saves its mark here and on each other host that needs it. If a
 //! *required* write fails, the later ones are not made. After an *optional* one they are.
 
-use super::takeover;
 use crate::core::contact::Ability;
-use crate::core::fleet::{Domu, DomuOnHost, Location};
-use crate::core::names::{DomuName, HostName};
+use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
+use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::notes::{self, StopMark, Takeover};
-use crate::core::placement::DesiredState;
+use crate::core::placement::{DesiredState, needed_takeover};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 
 /// Something that has happened to a domU.
@@ -289,7 +288,13 @@ fn writes_for_new_host(
         return Vec::new();
     };
     // `None`: that host is the home, or there is no takeover and the home is not lost.
-    let needed = takeover::needed_takeover(domu, runner, lost_hosts);
+    let needed = needed_takeover(
+        &domu.records(),
+        &runner.records(),
+        lost_hosts,
+        domu.home(),
+        guess_home(domu, runner),
+    );
     let mut writes = Vec::new();
     if let Some(new) = needed.as_ref().filter(|new| runner.takeover != Some(new)) {
         writes.push(required_write(
@@ -356,7 +361,11 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     for on_host in domu.on_other_answering_hosts() {
         let knows_marks = on_host.release.supports(Ability::Lifecycle);
         let is_concerned = on_host.has_more_than_table_entry() || on_host.stop_mark.is_some();
-        if knows_marks && is_concerned && mark.replaces(on_host.stop_mark) {
+        if knows_marks
+            && is_concerned
+            && !domu.has_namesake_on(on_host.host)
+            && mark.replaces(on_host.stop_mark)
+        {
             writes.push(optional_write(domu, on_host, write.clone()));
         }
     }
@@ -389,4 +398,19 @@ fn required_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWri
         is_required: true,
         ..optional_write(domu, on_host, write)
     }
+}
+
+/// The home of a domU for which no file names one. No host that has answered claims the domU. So if
+/// exactly one host with all of its disks has not answered, that is taken for the home.
+fn guess_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<HostName> {
+    let mut hosts = Vec::new();
+    for link in runner.links().filter(|link| !link.is_diskless) {
+        for host in &link.hosts {
+            let has_all_disks = runner.disks.iter().all(|disk| disk.may_be_on(host));
+            if has_all_disks && domu.answer_status(host) != AnswerStatus::Answered {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    if hosts.len() == 1 { hosts.pop() } else { None }
 }

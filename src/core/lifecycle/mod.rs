@@ -7,4 +7,3 @@
 pub(crate) mod configs;
 pub(crate) mod events;
 pub(crate) mod permission;
-mod takeover;

@@ -8,10 +8,10 @@
 //!
 //! `here` is the domU on the host that gets the request, and `peer` is the host that asks.
 
-use crate::core::fleet::DomuOnHost;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::notes::StopMark;
+use crate::core::placement::HostRecords;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
@@ -88,7 +88,7 @@ fn may_ask_to_boot(here: &DomuSnapshot, peer: &HostName) -> bool {
 fn may_ask_to_take_over(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The home cannot stand in for itself, so it gets no new takeover. A takeover that this host
     // has already may be replaced, whatever its table says.
-    let can_stand_in = here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
+    let can_stand_in = here.takeover().is_some() || !HostRecords::of(here).is_home_by_table();
     !here.domains.is_empty() && can_stand_in && peer_has_all_resources(here, peer)
 }
 
@@ -103,7 +103,7 @@ fn state_with_peer(here: &DomuSnapshot, peer: &HostName) -> Option<MigrationStat
 fn is_gone(here: &DomuSnapshot) -> bool {
     here.all_replicas().next().is_none()
         && here.state_entry.is_none()
-        && !here.is_at_home()
+        && !HostRecords::of(here).is_home()
         && here.read_errors.is_empty()
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The domU is on this host, so the peer does not run it. At home it is nobody else's. Elsewhere
     // it belongs to the hosts that may fetch it with `reverse`, such as the one that it came from.
     if !here.domains.is_empty() {
-        return !here.is_at_home() && here.may_be_fetched_by(peer);
+        return !HostRecords::of(here).is_home() && here.may_be_fetched_by(peer);
     }
     if is_used_by(here, peer) {
         return true;
@@ -138,7 +138,7 @@ pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
         // The peer is the other host of the domU's migration, or its home.
         Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
         // A standby has no file that names the home, so any host with the disks may be the home.
-        None => !here.is_at_home() && peer_has_all_disks(here, peer),
+        None => !HostRecords::of(here).is_home() && peer_has_all_disks(here, peer),
     }
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// Whether the table here has the domU as its own, and does not send it to the peer.
 pub(crate) fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h.same_host(peer));
-    DomuOnHost::of(here).has_own_entry() && !entry_has_peer
+    HostRecords::of(here).has_own_entry() && !entry_has_peer
 }
 
 /// Whether the peer has a disk of each of the domU's resources, by drbd.conf.

@@ -2,13 +2,14 @@
 //! then.
 //!
 //! A domU normally goes to the hosts of its entry in the table. One that is not at home, because it
-//! is visiting or was taken over, also has a **way back**. That is its route if it has no entry
+//! is visiting, was taken over or was started here, also has a **way back**. That is its route if it has no entry
 //! here, and it may always be sent there by name.
 
 use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{HostName, add_host};
+use crate::core::placement::{HostRecords, home_in_migration, is_own_entry};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::storage::own_resources_of;
@@ -40,10 +41,8 @@ impl<'a> Route<'a> {
         // A visitor can have an entry that was copied from its home, and so names this host as a
         // target. The way back replaces such an entry. If there is no way back, the entry is kept,
         // and the precheck refuses a migration to this host.
-        let is_replaced = entry.is_some_and(|entry| {
-            let names_this_host = entry.hosts.iter().any(|host| host.same_host(us));
-            names_this_host && !way_back.is_empty()
-        });
+        let is_replaced =
+            entry.is_some_and(|entry| !is_own_entry(us, &entry.hosts) && !way_back.is_empty());
         let entry = if is_replaced { None } else { entry };
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
         // If the domU is away already, the host that it went to comes first, so that a repeated
@@ -122,25 +121,10 @@ impl Migration {
     ) -> Migration {
         // The state entry of a visitor. Its `host` is the one that the domU came from.
         let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
-        // The domU's home is the first of these three that applies. If none does, it is the source,
-        // for which `Migration::home` is `None`.
-        // 1. The home that the entry of a visitor names.
-        let home_by_visit = visit.map(|entry| entry.home_for(&source.host));
-        // 2. The host that asks for the domU, even if the state file here does not say so: the domU
-        //    may have been started here at boot or by hand.
-        let home_by_request = is_reverse.then_some(to);
-        // 3. The home that a takeover names. A takeover may name none, but a state entry cannot say
-        //    that the home is unknown. So the target then counts as the home, and the domU arrives
-        //    as if it came home, without leaving an entry.
-        let takeover = source.takeover().filter(|_| !source.is_at_home());
-        let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
             is_reverse,
-            home: home_by_visit
-                .or(home_by_request)
-                .or(home_by_takeover)
-                .cloned(),
+            home: home_in_migration(&HostRecords::of(source), to, None, is_reverse).cloned(),
             came_from: visit.map(|entry| entry.host.clone()),
             // The resources that the cleanup has to look after: those for which a live migration
             // allows two Primaries, or all that a cold move hands over.
@@ -153,6 +137,13 @@ impl Migration {
             },
             ..Migration::to(to, now)
         }
+    }
+
+    /// Corrects the home by what the target shows.
+    pub(crate) fn with_target(mut self, source: &DomuSnapshot, target: &DomuSnapshot) -> Migration {
+        let (source, target) = (HostRecords::of(source), HostRecords::of(target));
+        self.home = home_in_migration(&source, &self.to, Some(&target), self.is_reverse).cloned();
+        self
     }
 
     /// Adds the options of the domU's entry, which only a live migration follows.

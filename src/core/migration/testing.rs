@@ -160,6 +160,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         wire_abilities: None,
         notes: Some(Default::default()),
         was_shut_down: false,
+        listed_homes: vec![],
         old_data: Vec::new(),
         needs: Default::default(),
         offers: None,

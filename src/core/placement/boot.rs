@@ -29,7 +29,7 @@ pub(super) struct StartAtBoot {
 pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> StartAtBoot {
     let followed = match whereabouts {
         Whereabouts::Visitor => listed_by_home(here),
-        _ => inherited_from_former_home(here),
+        _ => inherited_from_former_home(here, whereabouts),
     };
     let config_file_name = match followed {
         Some(listed) => Some(listed.config_file_name.as_str()),
@@ -64,41 +64,50 @@ fn at_boot(
     }
 }
 
-/// The domU in the list that its home has sent. A list shows its sender to be the home by having a
-/// table entry for the domU.
+/// The domU in the list that its home has sent.
 fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let mut listed = here.in_received_lists.iter().copied();
-    listed.find(|listed| !listed.is_removed && listed.entry.is_some())
+    listed.find(|listed| !listed.is_removed && listed.is_from_home())
 }
 
 /// The domU in the list of its former home. `None` if this host is not its new home, or if the
 /// config here decides by itself.
-fn inherited_from_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+fn inherited_from_former_home<'a>(
+    here: &HostRecords<'a>,
+    whereabouts: Whereabouts,
+) -> Option<&'a ListedDomu> {
     if here.has_config_in_boot_folder() {
         return None;
     }
-    let in_own_list = in_own_list_as_home(here)?;
+    // A host that has sent the domU away by its own entry is its home, even if the list of the
+    // former one does not show the change yet.
+    let has_sent_it_away = whereabouts == Whereabouts::Away && here.has_own_entry();
+    if !has_sent_it_away && !is_home_by_own_list(here) {
+        return None;
+    }
     let has_operators_config = here.config_path.is_some() && !here.has_received_config();
     if !has_operators_config {
         return listed_preferably_with_config(here);
     }
     // The operator's config is outside the boot folder. If it was in there earlier, the operator
     // has taken it out so that the domU no longer starts at boot.
-    if in_own_list.was_in_boot_folder {
+    if here.in_own_list.is_some_and(|own| own.was_in_boot_folder) {
         return None;
     }
     listed_if_all_former_homes_start_it(here)
 }
 
-/// The domU in the list that this host itself sends, if the operator has made this host its home.
+/// Whether the list that this host itself sends shows that the operator has made it the home.
 ///
 /// A table entry here does not prove that, because it may only serve to forward a visitor. So no
 /// other host may list an entry for the domU, and this host must have been keeping it.
-fn in_own_list_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    if !here.has_own_table_entry() || listed_by_home(here).is_some() {
-        return None;
+fn is_home_by_own_list(here: &HostRecords<'_>) -> bool {
+    if !here.has_own_entry() || listed_by_home(here).is_some() {
+        return false;
     }
-    let own = here.in_own_list.filter(|own| own.entry.is_some())?;
+    let Some(own) = here.in_own_list.filter(|own| own.is_from_home()) else {
+        return false;
+    };
     // A sync fills `resources_in_use` while the domU runs here. They stay while it is down, and are
     // cleared once it is on another host.
     //
@@ -106,7 +115,7 @@ fn in_own_list_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     // a new home that has inherited the start at boot does not lose that when the domU visits
     // another host.
     let last_ran_here = !own.resources_in_use.is_empty();
-    (last_ran_here || own.starts_at_boot).then_some(own)
+    last_ran_here || own.starts_at_boot
 }
 
 /// What a new home follows if it has only a copy of the config, or none. The operator has then put
@@ -116,7 +125,7 @@ fn in_own_list_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
 /// A record with a config is preferred, but if none has one, a record without is returned.
 fn listed_preferably_with_config<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let in_lists = here.in_received_lists.iter().copied();
-    in_lists.max_by_key(|listed| listed.config.is_some())
+    in_lists.max_by_key(|listed| (listed.config.is_some(), listed.starts_at_boot))
 }
 
 /// What a new home follows if it has a config of the operator's that was never in the boot folder.
@@ -127,21 +136,8 @@ fn listed_preferably_with_config<'a>(here: &HostRecords<'a>) -> Option<&'a Liste
 /// name.
 fn listed_if_all_former_homes_start_it<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let in_lists = here.in_received_lists.iter().copied();
-    let mut by_former_homes = in_lists.filter(|listed| is_from_former_home(listed));
+    let mut by_former_homes = in_lists.filter(|listed| listed.is_from_former_home());
     let first = by_former_homes.next()?;
     let all_start_it = first.starts_at_boot && by_former_homes.all(|listed| listed.starts_at_boot);
     all_start_it.then_some(first)
-}
-
-/// Whether the sender of a list was the domU's home before this host.
-fn is_from_former_home(listed: &ListedDomu) -> bool {
-    // A sender that lists the domU as a visitor or as taken over has run it for another host, and
-    // was not its home.
-    if listed.is_visitor || listed.is_taken_over {
-        return false;
-    }
-    // A removed record counts only if the domU has moved from the sender to this host. Say alpha
-    // removes web from its list, and web is running on beta when beta receives that list. Then
-    // beta, the standby, sets `has_moved_to_standby` in its copy.
-    !listed.is_removed || listed.has_moved_to_standby
 }

@@ -3,16 +3,22 @@
 //!
 //! The files of one host are its [`HostRecords`]: the table, the state file, the config, the stop
 //! mark, the takeover, and the lists that hosts send to their standbys. [`Placement::resolve`]
-//! derives the placement from the records of one or more hosts, and [`boot`] the part of it that
-//! concerns the start at boot. `lifecycle::events` says what an event changes in the files, and
-//! `host/placement` writes these changes.
+//! derives the placement from the records of one or more hosts: [`home`] whose domU it is, [`boot`]
+//! whether it starts at boot, and [`takeover`] who keeps it in place of its home.
+//! `core::lifecycle::events` says what an event changes in the files, and `host/placement` writes
+//! these changes.
 
 mod boot;
+mod home;
 mod records;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
+pub use home::Home;
+pub(crate) use home::{home_in_migration, is_own_entry};
 pub(crate) use records::HostRecords;
+pub(crate) use takeover::needed_takeover;
 
 use crate::core::domu_list::ListedDomu;
 use crate::core::names::HostName;
@@ -24,6 +30,8 @@ use crate::core::status_file::MigrationState;
 pub struct Placement {
     // Where it belongs.
     pub home: Home,
+    /// The list of a host that has not answered, or was not asked, has the domU as its own.
+    pub is_claimed_by_unseen_host: bool,
     pub keeper: Keeper,
     pub whereabouts: Whereabouts,
     /// The list of another host shows that it keeps the domU, or once did. A visit that is over
@@ -44,18 +52,6 @@ pub struct Placement {
     /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside
     /// DRBD.
     pub ignores_disks: bool,
-}
-
-/// Which host is a domU's home: by a state file, else the only one whose table has it as its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Home {
-    Here,
-    On(HostName),
-    /// The home is another host, from which the config or the entry here was copied, but no file
-    /// gives its name.
-    Unnamed,
-    /// No host claims the domU, or several do.
-    Unknown,
 }
 
 /// Which host keeps a domU now, that is, runs it or is the one to start it.
@@ -115,6 +111,7 @@ impl Placement {
     const fn without_files(home: Home) -> Placement {
         Placement {
             home,
+            is_claimed_by_unseen_host: false,
             keeper: Keeper::Home,
             desired_state: DesiredState::Running,
             mark: None,
@@ -137,7 +134,8 @@ impl Placement {
         let boot = boot::settings(here, whereabouts);
         let mut in_other_lists = here.in_received_lists.iter();
         Placement {
-            home: home_of(here, hosts),
+            home: home::home_of(here, hosts),
+            is_claimed_by_unseen_host: !home::unseen_listed_homes(hosts).is_empty(),
             keeper: keeper_of(hosts),
             desired_state: desired_state_of(mark, hosts),
             mark: mark.cloned(),
@@ -148,6 +146,15 @@ impl Placement {
             ignores_disks: here.ignores_disks,
             is_known_elsewhere: in_other_lists.any(|listed| !is_past_visit(listed)),
             config_file_name: boot.config_file_name,
+        }
+    }
+
+    /// The home, if something names it. `here` is the host that has asked.
+    pub(crate) fn home_name<'a>(&'a self, here: &'a HostName) -> Option<&'a HostName> {
+        match &self.home {
+            Home::Here => Some(here),
+            Home::On(host) => Some(host),
+            Home::Unnamed | Home::Unknown => None,
         }
     }
 
@@ -185,26 +192,6 @@ impl Placement {
 /// Whether a list has the domU only because it once visited the sender of that list.
 fn is_past_visit(listed: &ListedDomu) -> bool {
     listed.is_visitor && listed.is_removed
-}
-
-fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
-    // A state entry tells the home, so the first host that has one decides. Without any, each host
-    // whose table has the domU as its own claims to be the home.
-    let homes: Vec<&HostName> = match hosts.iter().find(|records| records.state_entry.is_some()) {
-        Some(with_state_entry) => with_state_entry.home().into_iter().collect(),
-        None => hosts
-            .iter()
-            .filter(|records| records.has_own_table_entry())
-            .filter_map(|records| records.home())
-            .collect(),
-    };
-    match homes[..] {
-        [home] if home.same_host(here.host) => Home::Here,
-        [home] => Home::On(home.clone()),
-        // Nobody claims it, but this host has a table entry or a config that is a copy.
-        [] if here.table_hosts.is_some() || here.has_received_config() => Home::Unnamed,
-        [] | [_, _, ..] => Home::Unknown,
-    }
 }
 
 /// A takeover decides which host keeps the domU. Without one, the state files do.

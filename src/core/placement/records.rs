@@ -3,12 +3,14 @@
 
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::domu_list::ListedDomu;
-use crate::core::names::{HostName, has_host};
+use crate::core::migrate_tab::Table;
+use crate::core::names::{DomuName, HostName};
 use crate::core::notes::{StopMark, Takeover};
-use crate::core::status_file::StateEntry;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{StateEntry, StateFile};
 
 /// What the files of one host say about one domU.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct HostRecords<'a> {
     pub host: &'a HostName,
     /// The hosts of the domU's entry in the table.
@@ -26,7 +28,10 @@ pub(crate) struct HostRecords<'a> {
     pub stop_mark: Option<&'a StopMark>,
     /// Why the file with the mark and the takeover cannot be read.
     pub notes_read_error: Option<&'a str>,
-    /// The domU in the host's own list. Lists are only read on the host that has them.
+    /// The hosts whose lists, as this host has received them, have the domU as their own.
+    pub listed_homes: Vec<&'a HostName>,
+    /// The domU in the host's own list. This field and the next decide the start at boot, and are
+    /// only filled in on the host that has the lists.
     pub in_own_list: Option<&'a ListedDomu>,
     /// The domU in the lists that other hosts have sent.
     pub in_received_lists: &'a [&'a ListedDomu],
@@ -45,28 +50,36 @@ impl<'a> HostRecords<'a> {
             ignores_disks: false,
             stop_mark: None,
             notes_read_error: None,
+            listed_homes: Vec::new(),
             in_own_list: None,
             in_received_lists: &[],
         }
     }
 
-    /// Whether the table sends the domU to other hosts. An entry that names the host itself was
-    /// copied from the table of the home.
-    pub(crate) fn has_own_table_entry(&self) -> bool {
-        self.table_hosts
-            .is_some_and(|hosts| !has_host(hosts, self.host))
-    }
-
-    /// The domU's home as far as this host knows: by the state file, else by the table.
-    pub(crate) fn home(&self) -> Option<&'a HostName> {
-        match self.state_entry {
-            Some(entry) => Some(entry.home_for(self.host)),
-            None => self.has_own_table_entry().then_some(self.host),
+    /// What the table and the state file of a host say. That is enough for [`Self::is_home`].
+    pub(crate) fn of_files(
+        host: &'a HostName,
+        table: &'a Table,
+        state_file: &'a StateFile,
+        domu: &DomuName,
+    ) -> HostRecords<'a> {
+        HostRecords {
+            table_hosts: table.entry(domu).map(|entry| entry.hosts.as_slice()),
+            state_entry: state_file.state_entry(domu),
+            ..HostRecords::empty(host)
         }
     }
 
-    pub(crate) fn is_home(&self) -> bool {
-        self.home().is_some_and(|home| home.same_host(self.host))
+    pub(crate) fn of(snapshot: &'a DomuSnapshot) -> HostRecords<'a> {
+        HostRecords {
+            table_hosts: snapshot.table_hosts.as_deref(),
+            state_entry: snapshot.state_entry.as_ref(),
+            config_path: snapshot.config.found().map(|config| config.path.as_str()),
+            takeover: snapshot.takeover(),
+            stop_mark: snapshot.mark(),
+            listed_homes: snapshot.listed_homes.iter().collect(),
+            ..HostRecords::empty(&snapshot.host)
+        }
     }
 
     /// Whether the config is in the folder of the domUs that are started at boot.

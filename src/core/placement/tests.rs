@@ -178,3 +178,26 @@ fn a_start_at_home_ends_a_visit_only_if_the_domu_is_down() {
         expected
     );
 }
+
+#[test]
+fn the_list_of_a_host_names_the_home_only_while_that_host_is_unseen() {
+    let (alpha, beta) = (host("alpha"), host("beta"));
+    let standby = HostRecords {
+        listed_homes: vec![&alpha],
+        ..HostRecords::empty(&beta)
+    };
+    let alone = Placement::resolve(std::slice::from_ref(&standby));
+    assert_eq!(alone.home, Home::On(alpha.clone()));
+    let with_answer = Placement::resolve(&[standby, HostRecords::empty(&alpha)]);
+    assert_eq!(with_answer.home, Home::Unknown);
+}
+
+#[test]
+fn a_cleanup_that_an_older_release_has_left_on_a_standby_makes_no_home() {
+    let mut hosts = trio().state_entry("beta", MigrationState::Here, "alpha");
+    hosts.on("beta").state_entries[0].home = None;
+    for here in ["alpha", "beta", "gamma"] {
+        let fleet = hosts.asked(here, &[]);
+        assert_eq!(fleet.domu(&web()).home(), Some(&host("alpha")), "{here}");
+    }
+}

@@ -161,6 +161,10 @@ pub struct DomuSnapshot {
     /// The hosts that the domU's table entry names. `None`: it has no entry here.
     #[serde(rename = "listed")]
     pub table_hosts: Option<Vec<HostName>>,
+    /// The hosts whose lists have the domU as their own. Only filled in for a domU that has a
+    /// domain here, and of whose home the two entries say nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listed_homes: Vec<HostName>,
     /// The process that holds the domU's lock.
     #[serde(rename = "busy")]
     pub domu_lock_holder: Option<LockHolder>,

@@ -46,7 +46,19 @@ pub(crate) fn accept(
         if old.is_none() && not_permitted.contains(domu) {
             continue;
         }
-        let record = merged_record(domu, old, sent, transfer, &mut receipt);
+        let mut record = merged_record(domu, old, sent, transfer, &mut receipt);
+        // The domU visits its former home. Its new home may have yet to inherit the start at boot,
+        // which only the earlier record has.
+        if let Some(earlier) = stored.domus.get(domu)
+            && sent.is_visitor
+            && earlier.is_from_former_home()
+            && earlier.starts_at_boot
+        {
+            record.starts_at_boot = true;
+            record
+                .config_file_name
+                .clone_from(&earlier.config_file_name);
+        }
         list.domus.insert(domu.clone(), record);
     }
     mark_removed_domus(&mut list, transfer, is_back_home);
@@ -116,9 +128,7 @@ fn mark_removed_domus(
     // The sender may have run one of this host's own domUs, and then lost its files. It can then
     // never report that domU as removed. So the domU counts as removed once it is back here.
     for (domu, record) in &mut list.domus {
-        // Only the home lists a domU with a table entry.
-        let is_sender_home = record.entry.is_some();
-        if !is_sender_home && !transfer.list.domus.contains_key(domu) && is_back_home(domu) {
+        if !record.is_from_home() && !transfer.list.domus.contains_key(domu) && is_back_home(domu) {
             record.is_removed = true;
         }
     }

@@ -111,14 +111,9 @@ fn ranked_records<'a>(
     records.sort_by_key(|found| {
         let should_stay_down = !found.record.should_run;
         // `false` sorts before `true`.
-        (should_stay_down, is_from_home(found.record))
+        (should_stay_down, found.record.is_from_home())
     });
     records
-}
-
-/// Whether the record is from the domU's home. Only that host has an entry for it in its table.
-fn is_from_home(record: &ListedDomu) -> bool {
-    record.entry.is_some()
 }
 
 /// Decides for a domU that has no current record in `lists`, those of the unseen hosts.
@@ -186,7 +181,7 @@ pub(crate) fn start_order<'a>(
     local_file: &'a str,
 ) -> (bool, &'a str) {
     let records = lists.values().filter_map(|list| list.current_record(domu));
-    match records.max_by_key(|record| is_from_home(record)) {
+    match records.max_by_key(|record| record.is_from_home()) {
         Some(record) => (!record.starts_at_boot, &record.config_file_name),
         None => (false, local_file),
     }

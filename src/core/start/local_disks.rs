@@ -8,6 +8,7 @@ use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::HostName;
 use crate::core::placement::Home;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::ignored_checks;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, all_resources_of};
@@ -54,7 +55,7 @@ fn objection_away_from_home(facts: &StartFacts<'_>, why_local: Message) -> Optio
         .answers
         .snapshots
         .iter()
-        .find(|there| there.is_at_home())
+        .find(|there| HostRecords::of(there).is_home())
     {
         // With `--ignore disks` in the home's table entry, the operator has said that both hosts
         // share the disk.

@@ -25,6 +25,6 @@ pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod login_sessions;
 pub(crate) mod lvm;
-mod placement;
+pub(crate) mod placement;
 mod shared_resources;
 mod xendomains;

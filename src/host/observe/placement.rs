@@ -10,17 +10,19 @@
 //! this module also asks DRBD whether the domU has moved elsewhere.
 
 use crate::core::check::Check;
-use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists};
+use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists, listed_homes};
 use crate::core::drbd::Role;
+use crate::core::inventory::domu_of;
 use crate::core::migrate_options;
-use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
 use crate::core::notes::Takeover;
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::standby::describe::InOtherLists;
 use crate::core::status_file::StateEntry;
 use crate::core::storage::own_resources_of;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::{domu_lists, domu_lock, domu_notes};
+use crate::host::store::{domu_lists, domu_lock, domu_notes, migrate_tab, status_file};
 use crate::system::System;
 use std::collections::BTreeMap;
 
@@ -50,9 +52,6 @@ impl HostState {
             self.entry_ignores_disks(domu) || self.received_entry_ignores_disks(&in_received_lists);
 
         Placement::resolve(&[HostRecords {
-            host: &self.host,
-            table_hosts: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
-            state_entry: self.status_file.state_entry(domu),
             config_path,
             takeover,
             has_accepted_local_disks: notes.has_accepted_local_disks,
@@ -61,7 +60,53 @@ impl HostState {
             notes_read_error: notes_read_error.as_deref(),
             in_own_list: self.own_list(system).current_record(domu),
             in_received_lists: &in_received_lists,
+            listed_homes: listed_homes(self.received_lists(system), domu),
+            ..self.records_of_files(domu)
         }])
+    }
+
+    /// What the table and the state file say about the domU.
+    pub(crate) fn records_of_files(&self, domu: &DomuName) -> HostRecords<'_> {
+        HostRecords::of_files(&self.host, &self.table, &self.status_file, domu)
+    }
+
+    /// The hosts whose lists claim a domU that has a domain here, and of whose home the table and
+    /// the state file say nothing. For any other domU the lists are not read.
+    pub(super) fn listed_homes_of_domain(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+    ) -> Vec<HostName> {
+        if !self.has_domain(domu) || self.records_of_files(domu).home().is_some() {
+            return Vec::new();
+        }
+        let homes = listed_homes(self.received_lists(system), domu);
+        homes.into_iter().cloned().collect()
+    }
+
+    /// The home of a domU that was started here although it is another host's, by that host's list.
+    fn home_of_started_domu(&self, system: &dyn System, domu: &DomuName) -> Option<HostName> {
+        if self.listed_homes_of_domain(system, domu).is_empty() {
+            return None;
+        }
+        let placement = self.placement(system, domu, None);
+        placement.home_name(&self.host).cloned()
+    }
+
+    /// The domUs that this host has for another one although no migration has brought them: those
+    /// that it has taken over, and those that were started here.
+    pub(crate) fn domus_of_other_homes(&self, system: &dyn System) -> Vec<DomuName> {
+        let mut domus: Vec<DomuName> = self.takeovers_in_force(system).keys().cloned().collect();
+        for domu in self
+            .domains
+            .iter()
+            .filter_map(|domain| domu_of(&domain.name))
+        {
+            if self.home_of_started_domu(system, &domu).is_some() {
+                domus.push(domu);
+            }
+        }
+        unique(domus)
     }
 
     /// Whether the domU's entry in the table here has `--ignore disks`.
@@ -152,14 +197,26 @@ impl HostState {
             .any(|replica| replica.role != Role::Primary && replica.peer_is_primary())
     }
 
+    /// Whether the domU has writable disks of its own, and all are Secondary on all their hosts.
+    pub(crate) fn is_unused_everywhere(&self, system: &dyn System, domu: &DomuName) -> bool {
+        let (_, disks) = self.find_config(system, domu);
+        let names = own_resources_of(disks.iter().filter(|disk| disk.writable));
+        let is_unused = |name: &&ResourceName| {
+            let resource = self.drbd.resource_without_options(name);
+            resource.is_some_and(|resource| resource.is_secondary_everywhere())
+        };
+        !names.is_empty() && names.iter().all(is_unused)
+    }
+
     /// Where a domU that was taken over may migrate to: its home, if that is known, and then the
     /// other hosts that have all its disks. This takes the place of its table entry, which is on
     /// its home and cannot be read from here.
     ///
-    /// There are none without a takeover. Any saved one counts, whatever DRBD shows.
+    /// Any saved takeover counts, whatever DRBD shows. Without one, a domU that was started here
+    /// may go to its home.
     pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
         let Some(takeover) = domu_notes::takeover(system, domu) else {
-            return Vec::new();
+            return Vec::from_iter(self.home_of_started_domu(system, domu));
         };
         let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();
         let (_, disks) = self.find_config(system, domu);
@@ -168,5 +225,23 @@ impl HostState {
             add_host(&mut hosts, &host);
         }
         hosts
+    }
+}
+
+/// Answers a question about the table and the state file, without an inspection of the host. False
+/// if they cannot be read.
+pub(crate) fn ask_files(
+    system: &dyn System,
+    domu: &DomuName,
+    question: impl FnOnce(&HostRecords<'_>) -> bool,
+) -> bool {
+    let Ok(host) = hostname::host(system) else {
+        return false;
+    };
+    match (migrate_tab::read(system), status_file::read(system, &host)) {
+        (Ok(table), Ok(state_file)) => {
+            question(&HostRecords::of_files(&host, &table, &state_file, domu))
+        }
+        _ => false,
     }
 }

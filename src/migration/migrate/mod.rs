@@ -122,12 +122,12 @@ fn find_route<'a>(
     // A visitor has a route too, but a plain `migrate` does not use it: typed on both hosts, the
     // same command would send the domU there and back. So a domU without an entry moves only if
     // something else shows that this is meant. `has_failed_disk` is last, as it inspects the host.
-    let is_taken_over = !fallback_hosts.is_empty();
+    let is_of_other_home = !fallback_hosts.is_empty();
     let is_move_meant = || {
         table.entry(domu).is_some()
             || to.is_some()
             || flags.cold
-            || is_taken_over
+            || is_of_other_home
             || has_failed_disk(context, domu)
     };
     let route = Route::of(

@@ -22,6 +22,7 @@ use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
 use crate::core::names::{DomuName, HostName};
+use crate::core::placement::HostRecords;
 use crate::core::replication::thirds;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
@@ -33,7 +34,8 @@ use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// Ends the migration if the domU is on neither host, and prints how to start it. The exit code is
-/// then `Undecided`, because the domU is still down and a person has to look.
+/// then `Undecided`, because the domU is still down and a person has to look. It is `Done` for a
+/// domU that no longer exists.
 ///
 /// Returns `None` if the migration was not ended, because the domU may be on one of the hosts or a
 /// signal came. The caller then has to report `settled`, its result of settling. That is replaced
@@ -72,6 +74,13 @@ pub(crate) fn end_migration(
     let [here, there] = snapshots;
     update_state_files(session, migration, &here, &there)?;
     forget_run_here_if_peer_asked(context, &domu, &here, &there);
+    if was_removed_at_home(&here) || was_removed_at_home(&there) {
+        context.out(msg!(
+            "{} no longer exists at its home. Its state entries were removed.",
+            domu
+        ));
+        return Ok(Some(Exit::Done));
+    }
     print_stopped(context, &domu, &here, &there);
     Ok(Some(Exit::Undecided))
 }
@@ -116,12 +125,36 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     // Another command holds the domU's lock, and may be starting it. A `recover` such as this one
     // does not count, nor does a `reverse`.
     let is_locked_by_other = refuse_if_locked(snapshot).is_err();
-    snapshot.seems_stopped_everywhere()
+    // The disks of a domU that its home has renamed are in use, and a standby may still have the
+    // old config.
+    let is_down = snapshot.seems_stopped_everywhere()
+        || was_removed(snapshot)
+        || (was_removed_at_home(other) && is_idle(snapshot));
+    is_down
         && !has_changed_options
         && !may_be_arriving
         && !is_locked_by_other
         && snapshot.read_errors.is_empty()
         && !was_sent_to_third
+}
+
+/// Whether the operator has removed or renamed the domU on this host, so that at most a state entry
+/// is left. Nothing tells its disks then, and nothing can start it.
+fn was_removed(snapshot: &DomuSnapshot) -> bool {
+    let has_no_config = snapshot.config.known().is_some_and(Option::is_none);
+    has_no_config && snapshot.table_hosts.is_none() && is_idle(snapshot)
+}
+
+fn was_removed_at_home(snapshot: &DomuSnapshot) -> bool {
+    was_removed(snapshot) && HostRecords::of(snapshot).is_home()
+}
+
+/// Whether the host has neither a domain of the domU nor an unfinished migration.
+fn is_idle(snapshot: &DomuSnapshot) -> bool {
+    let entry = snapshot.state_entry.as_ref();
+    snapshot.domains.is_empty()
+        && !snapshot.is_rebooting
+        && !entry.is_some_and(StateEntry::is_unfinished)
 }
 
 /// Ends the peer's entry of an arrival or a visit, and then changes the entry here. In this order,
@@ -138,7 +171,7 @@ fn update_state_files(
         // stays until it runs the recovery itself.
         steps.push(Step::there(Action::EndArrivalOrVisit));
     }
-    let action_here = action_on_entry_here(session, migration, here);
+    let action_here = action_on_entry_here(session, migration, here, there);
     steps.push(Step::here(action_here));
     // In a recovery, `to` is the other host, also if this one is the target.
     let peer = &migration.to;
@@ -158,11 +191,15 @@ fn action_on_entry_here(
     session: &Session<'_>,
     migration: &Migration,
     here: &DomuSnapshot,
+    there: &DomuSnapshot,
 ) -> Action {
     // The domU has come from no other host. So this is its home, where it needs no entry.
     let Some(visiting) = migration.entry_when_stayed(&session.domu) else {
         return Action::RemoveStateEntry;
     };
+    if was_removed(here) || was_removed_at_home(there) {
+        return Action::RemoveStateEntry;
+    }
     // The domU was on its way to this host, and its arrival is taken back.
     let is_target = here
         .state_entry

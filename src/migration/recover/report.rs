@@ -9,6 +9,7 @@ use crate::core::fleet::{Domu, Problem};
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::names::HostName;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
 use crate::host::context::Context;
 use crate::migration::session::{self, Session};
@@ -57,7 +58,7 @@ fn closing_message(
             let name = &domain_snapshot.domain.name;
             msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
         }
-        None if here.is_at_home() && here.is_stopped_everywhere() => {
+        None if HostRecords::of(here).is_home() && here.is_stopped_everywhere() => {
             stopped_domu_message(context, here, there)
         }
         None if session.may_have_changed.get() => {

@@ -4,6 +4,7 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::names::HostName;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
@@ -79,7 +80,7 @@ fn other_forwarders(
 ) -> Vec<HostName> {
     // Unless the domU is at home now, their entries are still needed to find it. `before` lacks the
     // disks only if drbd.conf has no third host.
-    let mut thirds = if before.is_at_home() {
+    let mut thirds = if HostRecords::of(before).is_home() {
         before.hosts_with_all_disks()
     } else {
         Vec::new()

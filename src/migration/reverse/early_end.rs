@@ -8,6 +8,7 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::names::HostName;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::MigrationState;
 use crate::fleet;
@@ -148,7 +149,7 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).with_advice(match here.migrated_to() {
         // It has ended while it was away. `start` takes it out of the state files first.
-        Some(_) if here.is_at_home() => OwnCommand::Start(domu).as_fix(),
+        Some(_) if HostRecords::of(here).is_home() => OwnCommand::Start(domu).as_fix(),
         // This host has only forwarded the domU, and is not its home, so starting it here is a
         // failover. No host is dead. The reason is printed as it is, hence its quotes.
         Some(_) => OwnCommand::Failover {

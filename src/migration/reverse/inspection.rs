@@ -6,6 +6,7 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, unique};
@@ -92,11 +93,28 @@ pub(super) fn hosts_to_ask(
     };
     // A table entry that names this host was copied from the home. Only its first host is tested.
     if hosts[0].same_host(us) {
-        let text = msg!("{} is stopped, and its entry names only this host.", domu);
-        return Err(Failure::new(Exit::Usage, text)
-            .with_advice(Advice::Do(msg!("Name its peer in {}.", migrate_tab::PATH))));
+        return Err(failure_with_copied_entry(context, domu));
     }
     Ok(hosts)
+}
+
+/// The failure for a domU whose table entry names this host. Only the other hosts can tell whether
+/// the entry is a copy or a mistake.
+fn failure_with_copied_entry(context: Context<'_>, domu: &DomuName) -> Failure {
+    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
+        return Failure::of_note(Exit::Usage, note);
+    }
+    let text = msg!(
+        "The entry of {} names this host, so its home is not here.",
+        domu
+    );
+    let correct = msg!(
+        "If its home is here, name only its peers in {}.",
+        migrate_tab::PATH
+    );
+    Failure::new(Exit::Usage, text)
+        .with_advice(OwnCommand::Where(domu).as_see())
+        .with_advice(Advice::Do(correct))
 }
 
 /// The failure for a domU that has neither a state entry nor a table entry here. Its name may be

@@ -15,7 +15,7 @@ mod live;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::check::Check;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{DomuOnHost, running_twice_warning};
+use crate::core::fleet::running_twice_warning;
 use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::names::{DomuName, HostName};
@@ -261,13 +261,8 @@ pub(crate) fn planned_migration(
     let mut migration = Migration::planned(here, to, is_reverse, flags.transfer(), now);
     // `migrate ALL` passes the hidden option `--emptying` to each of its migrations.
     migration.is_typed_migrate_all = flags.emptying;
-    // For a domU that was taken over, the home is the one noted in the takeover. If the target's
-    // table has the domU as its own, that is newer, and the target is the home.
-    let has_home_from_takeover =
-        here.takeover().is_some() && !here.is_visiting() && !here.is_at_home();
-    if has_home_from_takeover && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table())
-    {
-        migration.home = Some(to.clone());
+    match there {
+        Some(there) => migration.with_target(here, there),
+        None => migration,
     }
-    migration
 }

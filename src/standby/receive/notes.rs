@@ -19,9 +19,7 @@ impl Standby<'_> {
     /// then cannot see by itself that the domU runs there. The list names the disks in use.
     pub(super) fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
         let (system, host_state) = (self.system, self.host_state);
-        // Only the home lists a domU with a table entry.
-        let is_peer_home = listed.entry.is_some();
-        if !is_peer_home || !placement::has_takeover(system, domu) {
+        if !listed.is_from_home() || !placement::has_takeover(system, domu) {
             return;
         }
         // The takeover stays while the domU is here, and during a move, which needs it if it fails.

@@ -7,7 +7,7 @@ use crate::core::command::OwnCommand;
 use crate::core::domu_list::{ListTransfer, ListedDomu};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::placement::AtBoot;
+use crate::core::placement::{AtBoot, Home};
 use crate::core::protocol;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::host::context::Context;
@@ -88,37 +88,48 @@ impl RestorationPlanner<'_> {
             let Some(copy) = self.config_here(domu).filter(|config| config.is_copy()) else {
                 continue;
             };
-            let placement = host_state.placement(system, domu, Some(&copy.path));
             // An entry in the table does not prove that this host is the home: a visitor can have
-            // one too. So the own list must agree, and no other host's list may contradict it.
-            let is_listed_with_entry = host_state.own_list(system).has_entry(domu);
-            if !is_listed_with_entry || host_state.has_other_home(system, domu) {
+            // one too. So the other hosts must agree, and this one must be keeping the domU.
+            let by_all_hosts = self.fleet.domu(domu).placement;
+            let is_kept_here =
+                host_state.own_list(system).has_entry(domu) || host_state.has_domain(domu);
+            if by_all_hosts.home != Home::Here
+                || by_all_hosts.is_claimed_by_unseen_host
+                || !is_kept_here
+            {
                 continue;
             }
             // A copy that cannot be read is left out.
             let Ok(bytes) = system.read(Path::new(&copy.path)) else {
                 continue;
             };
-            let starts_at_boot = placement.at_boot == AtBoot::Yes;
             let config = RestoredConfig {
-                path: path_at_home(domu, starts_at_boot, placement.config_file_name),
+                path: self.path_for_copy(domu, &copy.path),
                 bytes,
                 older_file: None,
             };
             self.plan.configs.entry(domu.clone()).or_insert(config);
         }
     }
-}
 
-/// Where the config belongs, by the same rule as for one from a standby: in the boot folder if the
-/// domU starts at boot, and otherwise in `/etc/xen`. Without a `file_name` it is called `DOMU.cfg`.
-fn path_at_home(domu: &DomuName, starts_at_boot: bool, file_name: Option<String>) -> String {
-    let record = ListedDomu {
-        config_file_name: file_name.unwrap_or_default(),
-        starts_at_boot,
-        ..ListedDomu::default()
-    };
-    record.config_path_at_home(domu)
+    /// Where the config belongs on the domU's new home, by the same rule as for one from a standby:
+    /// in the boot folder if the domU starts at boot, and otherwise in `/etc/xen`.
+    fn path_for_copy(&self, domu: &DomuName, copy_path: &str) -> String {
+        let (system, host_state) = (self.system, self.host_state);
+        // The former home may not have sent a list since it has given the domU up.
+        let lists = host_state.received_lists(system).values();
+        let mut records = lists.filter_map(|list| list.current_record(domu));
+        if let Some(at_former_home) = records.find(|listed| listed.is_from_home()) {
+            return at_former_home.config_path_at_home(domu);
+        }
+        let placement = host_state.placement(system, domu, Some(copy_path));
+        let record = ListedDomu {
+            config_file_name: placement.config_file_name.unwrap_or_default(),
+            starts_at_boot: placement.at_boot == AtBoot::Yes,
+            ..ListedDomu::default()
+        };
+        record.config_path_at_home(domu)
+    }
 }
 
 impl RestoredConfig {

@@ -22,9 +22,8 @@ use self::configs::RestoredConfig;
 use crate::core::contact::Ability;
 use crate::core::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::fleet::Fleet;
-use crate::core::inventory::Inventory;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::names::{DomuName, HostName};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -137,7 +136,7 @@ impl RestorationPlanner<'_> {
             }
             // A domU that has another home by now is not restored.
             if host_state.table.entry(domu).is_none()
-                && let Some(home) = other_home(fleet, domu)
+                && let Some(home) = fleet.other_host_with_own_entry(domu)
             {
                 self.note_new_home(domu, standby_record, home);
                 continue;
@@ -250,15 +249,4 @@ fn shares_all_resources_with(host_state: &HostState, host: &HostName, listed: &L
         configured.is_some_and(|configured| configured.may_have_host(host))
     };
     !listed.resources.is_empty() && listed.resources.iter().all(is_shared_with_host)
-}
-
-/// Another host whose table has the domU as its own: with an entry that does not name that host
-/// itself as a target.
-fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
-    let is_home = |other: &&Inventory| {
-        let mut entries = other.table_entries.iter();
-        entries.any(|entry| entry.domu == *domu && !has_host(&entry.hosts, &other.host))
-    };
-    let home = fleet.inventories().into_iter().skip(1).find(is_home)?;
-    Some(&home.host)
 }

@@ -9,7 +9,7 @@ mod commands;
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::drbd::DrbdVersion;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, Problem};
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
@@ -90,7 +90,10 @@ impl<'a> MissingHosts<'a> {
     /// start them, and what to do for the domUs that run on other hosts.
     fn advice_if_dead(&self, dead: &HostName) -> Vec<Advice> {
         let this_host = &self.fleet.here.host;
-        let orphans = self.orphans_if_dead(dead);
+        let mut orphans = self.orphans_if_dead(dead);
+        orphans
+            .to_start
+            .retain(|orphan| !self.needs_only_a_start(&orphan.domu));
         let mut advice = Vec::new();
         advice.extend(self.what_pacemaker_starts(dead));
         advice.extend(self.where_they_can_start(&orphans.to_start));
@@ -112,6 +115,16 @@ impl<'a> MissingHosts<'a> {
             .iter()
             .map(|line| line.as_seen_from(this_host))
             .collect()
+    }
+
+    /// Whether the domU has a problem of its own that advises `start`. Its absent hosts count as
+    /// dead already then, so a failover would only be a second way to do the same.
+    fn needs_only_a_start(&self, name: &DomuName) -> bool {
+        let Some(domu) = self.domus.iter().find(|domu| domu.name == *name) else {
+            return false;
+        };
+        let mut problems = domu.problems().into_iter();
+        domu.is_taken_over() && problems.any(|found| found.problem == Problem::Stopped)
     }
 
     /// Names the domUs that were running on the dead host by its list, and of which no host that

@@ -68,6 +68,11 @@ impl<'a> Domu<'a> {
         found.extend(self.second_writer_problem());
         found.extend(self.stalled_resync());
         found.extend(self.shared_split_brain_problems());
+        if let Some(namesake) = self.namesakes.first() {
+            // The start that a stop advises would be refused.
+            found.retain(|each| !(namesake.has_domain && each.problem == Problem::Stopped));
+            found.push(self.problem_on(self.here(), Problem::Namesake(namesake.clone())));
+        }
         found
     }
 

@@ -74,10 +74,12 @@ impl<'a> Domu<'a> {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
             // `on` has forwarded the domU, and was not told that it has gone home from there.
-            MigrationState::Passed if self.is_at_home() => Some(Problem::ReturnedHomeUnrecorded {
-                home: self.home()?.clone(),
-                recorded: host,
-            }),
+            MigrationState::Passed if self.is_seen_on_home() => {
+                Some(Problem::ReturnedHomeUnrecorded {
+                    home: self.home()?.clone(),
+                    recorded: host,
+                })
+            }
             MigrationState::Away | MigrationState::Passed if self.is_entry_outdated(on, entry) => {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }

@@ -61,7 +61,7 @@ impl<'a> Domu<'a> {
     ) -> Option<Problem> {
         // Another domU runs here on the disk, and no host is the home of this one. That is no
         // problem: it is the leftover config of a domU that runs under a new name.
-        if disk.used_by.is_some() && self.home().is_none() {
+        if disk.used_by.is_some() && self.hosts.iter().all(|on| on.home().is_none()) {
             return None;
         }
         let name = disk.name().clone();

@@ -1,6 +1,7 @@
 //! Makes the inventory of one host searchable by name, and takes from it what that host has of one
 //! domU.
 
+use crate::core::domu_list::listed_homes;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
@@ -128,10 +129,14 @@ impl<'a> InventoryIndex<'a> {
         let inventory = self.inventory;
         let awaits_autostart = self.awaiting_autostart.contains(domu);
         let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
+        let listed_homes = listed_homes(&inventory.received_lists, domu);
+        let was_last_seen_elsewhere = inventory.last_seen_elsewhere.contains(domu);
         if let Some(snapshot) = self.snapshots.get(domu) {
             return DomuOnHost {
                 awaits_autostart,
                 stop_mark_error,
+                listed_homes,
+                was_last_seen_elsewhere,
                 bridges: Some(&inventory.bridges),
                 read_errors: &inventory.read_errors,
                 ..DomuOnHost::of(snapshot)
@@ -162,6 +167,8 @@ impl<'a> InventoryIndex<'a> {
             release: inventory.release(),
             bridges: Some(&inventory.bridges),
             read_errors: &inventory.read_errors,
+            listed_homes,
+            was_last_seen_elsewhere,
             snapshot: None,
         };
         let shared = config.iter().flat_map(|config| &config.shared_resources);

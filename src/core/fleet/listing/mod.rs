@@ -13,6 +13,7 @@ mod selection;
 use self::index::InventoryIndex;
 use super::Domu;
 use super::hosts::Fleet;
+use super::namesakes;
 use super::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
 use crate::core::names::{DomuName, ResourceName};
 use std::collections::{BTreeSet, HashSet};
@@ -72,6 +73,7 @@ impl Fleet {
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
+        let namesakes = namesakes::separate(&mut hosts);
         let known_disks: Vec<DiskOnHost<'a>> = hosts
             .iter()
             .flat_map(|on_host| on_host.disks.clone())
@@ -95,7 +97,10 @@ impl Fleet {
                 index.add_inventory_facts(disk);
             }
         }
-        Domu::new(domu.clone(), hosts, Some(self))
+        Domu {
+            namesakes,
+            ..Domu::new(domu.clone(), hosts, Some(self))
+        }
     }
 }
 

@@ -19,33 +19,23 @@ impl<'a> DomuOnHost<'a> {
             takeover: self.takeover,
             stop_mark: self.stop_mark,
             notes_read_error: self.stop_mark_error,
+            listed_homes: self.listed_homes.clone(),
             ..HostRecords::empty(self.host)
         }
     }
 
-    /// Whether the table sends the domU to other hosts. An entry that names this host itself does
-    /// not count: it was copied from the table of the home.
+    // Shortcuts to `HostRecords`, which explains them.
+
     pub(crate) fn has_own_entry(&self) -> bool {
-        self.records().has_own_table_entry()
+        self.records().has_own_entry()
     }
 
-    /// The domU's home as far as this host knows: by the state file, else by the table.
     pub fn home(&self) -> Option<&'a HostName> {
         self.records().home()
     }
 
-    /// Whether this host takes itself for the home, by [`Self::home`].
     pub(crate) fn is_home(&self) -> bool {
         self.records().is_home()
-    }
-
-    /// Whether this host is the home, and its table confirms that with an own entry.
-    ///
-    /// Neither test is enough alone. A table entry may serve only to forward a visitor. And a state
-    /// file cannot say that a home is unknown, so a domU without a known home is recorded on its
-    /// target as if it had come home.
-    pub(crate) fn is_home_by_table(&self) -> bool {
-        self.has_own_entry() && self.is_home()
     }
 
     /// Whether the domU runs here because this host has taken it over from `home`. A takeover that

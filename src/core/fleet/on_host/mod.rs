@@ -71,6 +71,10 @@ pub struct DomuOnHost<'a> {
     pub stop_mark_error: Option<&'a str>,
     /// This host keeps the domU in place of its home.
     pub takeover: Option<&'a Takeover>,
+    /// The hosts whose lists, as this host has received them, have the domU as their own.
+    pub listed_homes: Vec<&'a HostName>,
+    /// This host is its home, and has last seen it on a host to which it had not migrated.
+    pub was_last_seen_elsewhere: bool,
 
     /// The snapshot from which the view was built. `None`: it was built from the inventory alone.
     /// For `status`, a host sends a snapshot only if there is something unusual about the domU,
@@ -138,6 +142,8 @@ impl<'a> DomuOnHost<'a> {
             stop_mark: snapshot.mark(),
             stop_mark_error: None,
             takeover: snapshot.takeover(),
+            listed_homes: snapshot.listed_homes.iter().collect(),
+            was_last_seen_elsewhere: false,
             snapshot: Some(snapshot),
         };
         let written = own_resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
@@ -146,6 +152,29 @@ impl<'a> DomuOnHost<'a> {
         on_host.mark_read_only(&read_only);
         on_host.mark_disconnected_for_migration();
         on_host
+    }
+
+    /// The same host, if it had nothing of the domU.
+    pub(super) fn without_domu(&self) -> DomuOnHost<'a> {
+        DomuOnHost {
+            domains: Vec::new(),
+            disks: Vec::new(),
+            missing_disk: None,
+            activity: Activity::Idle,
+            awaits_autostart: false,
+            has_config: false,
+            config_path: None,
+            has_config_for_boot: false,
+            state_entry: None,
+            table_hosts: None,
+            stop_mark: None,
+            stop_mark_error: None,
+            takeover: None,
+            listed_homes: Vec::new(),
+            was_last_seen_elsewhere: false,
+            snapshot: None,
+            ..*self
+        }
     }
 
     /// Sets the `sharing` of the domU's own resources: those in `read_only` become `ReadOnly`, and

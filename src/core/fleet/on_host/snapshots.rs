@@ -8,10 +8,6 @@ impl DomuSnapshot {
         DomuOnHost::of(self).is_in_migration()
     }
 
-    pub(crate) fn is_at_home(&self) -> bool {
-        DomuOnHost::of(self).is_home()
-    }
-
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         DomuOnHost::of(self).is_stopped_everywhere()
     }

@@ -96,8 +96,9 @@ impl Domu<'_> {
         if !possible_hosts.is_empty() {
             return OrphanCase::MaybeRunningOn(possible_hosts);
         }
-        // Or it was a dead host, whose last list then shows it.
-        if self.should_run_by_list_of_unseen_host() {
+        // Or it was a dead host. Its last list shows that, or the home has seen the domU there.
+        let was_seen_elsewhere = self.hosts.iter().any(|on| on.was_last_seen_elsewhere);
+        if was_seen_elsewhere || self.should_run_by_list_of_unseen_host() {
             return self.wanted_unless_disks_differ(start_on);
         }
         OrphanCase::StoppedAtHome

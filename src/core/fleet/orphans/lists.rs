@@ -15,26 +15,30 @@ use std::collections::BTreeSet;
 
 impl Fleet {
     /// The domUs that should run by the lists of the dead hosts, and that no survivor could start:
-    /// none has a config, a disk, a domain or a state entry of them. Those that are off are left
-    /// out.
+    /// none has a config, a disk, a domain or a state entry of them, or only those of a namesake.
+    /// Those that are off are left out.
     pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
-        let mut wanted = BTreeSet::new();
-        for (_, list) in self
-            .here
-            .received_lists
-            .iter()
-            .filter(|(host, _)| has_host(dead, host))
-        {
-            let running = list
-                .current_records()
-                .filter(|(_, listed)| listed.should_run);
-            wanted.extend(running.map(|(domu, _)| domu));
+        let mut wanted = Vec::new();
+        for (host, list) in &self.here.received_lists {
+            for (domu, listed) in list.current_records() {
+                if has_host(dead, host) && listed.should_run {
+                    wanted.push((domu, host, listed));
+                }
+            }
         }
-        let mut domus = self.domus_named(wanted);
-        domus.retain(|domu| {
-            !domu.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !domu.is_kept_off()
-        });
-        domus.into_iter().map(|domu| domu.name).collect()
+        let domus = self.domus_named(wanted.iter().map(|(domu, ..)| *domu));
+        let mut without_config = BTreeSet::new();
+        for (domu, (_, host, listed)) in domus.into_iter().zip(wanted) {
+            let is_missing = if domu.is_namesake_in_list(host, listed) {
+                !listed.mark.as_ref().is_some_and(|mark| mark.off)
+            } else {
+                !domu.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !domu.is_kept_off()
+            };
+            if is_missing {
+                without_config.insert(domu.name);
+            }
+        }
+        without_config.into_iter().collect()
     }
 }
 

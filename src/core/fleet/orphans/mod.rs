@@ -98,7 +98,7 @@ impl Orphans {
     fn add_unless_refused(&mut self, domu: &Domu<'_>, orphan: Orphan) {
         let host = orphan.start_on.as_ref();
         let refusal = host.and_then(|host| domu.failover_refusal(host));
-        match refusal {
+        match refusal.or_else(|| domu.running_namesake_note()) {
             Some(why) => self.skipped.push((orphan, SkipReason::Refused(why))),
             None => self.to_start.push(orphan),
         }

@@ -45,7 +45,8 @@ fn check_domu(
     findings: &mut Vec<Finding>,
 ) {
     let domu = &checked.domu;
-    let on_all_hosts = Domu::from_snapshots(here, facts.snapshots_of_peers(checked));
+    let on_all_hosts =
+        Domu::from_snapshots(here, facts.snapshots_of_peers(checked)).without_namesakes();
     if report_problems(domu, &on_all_hosts, &here.host, findings).is_break() {
         return;
     }
@@ -82,6 +83,11 @@ fn report_problems(
             }
             Problem::NoUplink { .. } => {
                 findings.push(Finding::fault(domu, "bridges", note));
+            }
+            // The checks of a migration would compare it with the other guest.
+            Problem::Namesake(_) => {
+                findings.push(Finding::fault(domu, "name", note));
+                return ControlFlow::Break(());
             }
             // The checks of a migration would only show its consequences.
             Problem::RunningOnSecondary(_) => {

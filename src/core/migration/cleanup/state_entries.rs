@@ -18,6 +18,7 @@
 use super::{Cleanup, resources_with_changed_options};
 use crate::core::action::{Action, Step};
 use crate::core::names::{ResourceName, unique};
+use crate::core::placement::HostRecords;
 use crate::core::status_file::{MigrationState, StateEntry};
 
 impl Cleanup<'_> {
@@ -30,7 +31,7 @@ impl Cleanup<'_> {
     /// It is also `None` on a host that is not the home and has never had the domU.
     pub(super) fn entry_after_arrival(&self) -> Option<StateEntry> {
         // This host is only a standby, or a target at which the domU never arrived.
-        if !self.has_had_domu() && !self.here.is_at_home() {
+        if !self.has_had_domu() && !HostRecords::of(self.here).is_home() {
             return None;
         }
         self.migration.entry_when_arrived(&self.here.domu)

@@ -14,6 +14,7 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::Promoter;
@@ -247,7 +248,7 @@ impl Checks<'_> {
         // the home. So the target's own files have to confirm that.
         let takeover = self.here.takeover();
         let is_home_assumed = takeover.is_some_and(|takeover| takeover.home.is_none());
-        !is_home_assumed || there.is_at_home()
+        !is_home_assumed || HostRecords::of(there).is_home()
     }
 
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the

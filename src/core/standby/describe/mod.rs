@@ -91,6 +91,8 @@ pub(crate) enum Presence {
     DomainHere(Option<Vec<ResourceName>>),
     /// Another host is Primary for it.
     UsedElsewhere,
+    /// DRBD shows that no host uses it.
+    Stopped,
     NotSeen,
 }
 
@@ -171,6 +173,7 @@ fn full_record(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<Liste
         return None;
     }
     record.should_run = should_run(&record, facts);
+    record.was_last_seen_elsewhere = was_last_seen_elsewhere(&record, facts);
     Some(record)
 }
 
@@ -195,9 +198,13 @@ fn resources_in_use(previously_kept: Option<&ListedDomu>, facts: &ListFacts) -> 
         Presence::DomainHere(Some(resources)) => resources.clone(),
         // The domU is on another host, where it may get other disks.
         Presence::UsedElsewhere => Vec::new(),
-        Presence::NotSeen if facts.placement.whereabouts == Whereabouts::Away => Vec::new(),
+        Presence::Stopped | Presence::NotSeen
+            if facts.placement.whereabouts == Whereabouts::Away =>
+        {
+            Vec::new()
+        }
         // Its disks cannot be read, or it is down: what it last used here still holds.
-        Presence::DomainHere(None) | Presence::NotSeen => previously_kept
+        Presence::DomainHere(None) | Presence::Stopped | Presence::NotSeen => previously_kept
             .map(|record| record.resources_in_use.clone())
             .unwrap_or_default(),
     }
@@ -222,6 +229,19 @@ fn should_run(record: &ListedDomu, facts: &ListFacts) -> bool {
         Presence::DomainHere(_) => true,
         // It runs on another host, though it is not recorded as away. That counts only at its home.
         Presence::UsedElsewhere => record.entry.is_some(),
-        Presence::NotSeen => false,
+        Presence::Stopped | Presence::NotSeen => false,
+    }
+}
+
+/// Whether the home has last seen the domU on a host to which it has not migrated, as after a
+/// failover. If that host dies before it has sent a list, nothing else shows that the domU ran.
+fn was_last_seen_elsewhere(record: &ListedDomu, facts: &ListFacts) -> bool {
+    if !record.is_from_home() || facts.placement.whereabouts != Whereabouts::Unmoved {
+        return false;
+    }
+    match facts.presence {
+        Presence::UsedElsewhere => true,
+        Presence::NotSeen => record.was_last_seen_elsewhere,
+        Presence::DomainHere(_) | Presence::Stopped => false,
     }
 }

@@ -10,6 +10,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::lifecycle::configs;
+use crate::core::placement::HostRecords;
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
@@ -120,7 +121,9 @@ pub(crate) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     // of these hosts among the answers is compared with this one.
     let is_standby = !facts.placement.is_own_or_visitor();
     let is_responsible_for_domu = |there: &&DomuSnapshot| {
-        there.is_visiting() || there.takeover().is_some() || (is_standby && there.is_at_home())
+        there.is_visiting()
+            || there.takeover().is_some()
+            || (is_standby && HostRecords::of(there).is_home())
     };
     let there = facts
         .answers

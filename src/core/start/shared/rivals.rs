@@ -7,7 +7,7 @@
 //! Each may find the other's lock. If both gave up then, nobody would start the domU. So one of
 //! them keeps its lock and asks again, until its rivals have given up.
 
-use crate::core::fleet::DomuOnHost;
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::status_file::StateEntry;
@@ -55,7 +55,7 @@ pub(crate) fn should_wait_for_rivals(
 ) -> bool {
     // The lowest rank wins, and `false` sorts before `true`.
     let rank = |snapshot: &DomuSnapshot| {
-        let belongs = snapshot.is_visiting() || DomuOnHost::of(snapshot).has_own_entry();
+        let belongs = snapshot.is_visiting() || HostRecords::of(snapshot).has_own_entry();
         (!belongs, snapshot.host.clone())
     };
     let mut rivals = others

@@ -129,7 +129,8 @@ pub(super) fn end_arrival_or_visit(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), InspectError> {
-    let drbd = drbd_state(system, &hostname::host(system)?);
+    let us = hostname::host(system)?;
+    let drbd = drbd_state(system, &us);
     let now = Moment::from(system.now());
     status_file::update(system, |file| {
         let Some(mut entry) = file.state_entry(domu).cloned() else {
@@ -152,12 +153,9 @@ pub(super) fn end_arrival_or_visit(
                     entry.never_ran_here = false;
                 }
                 // There is no forwarding entry to restore.
-                None => end_and_forget_home(&mut entry),
+                None => end_keeping_home(&mut entry, &us),
             },
-            MigrationState::Visiting => end_and_forget_home(&mut entry),
-            // A forwarding entry ends too. It keeps its `home`: while its cleanup is pending, this
-            // host must not be taken for the home.
-            MigrationState::Passed => entry.state = MigrationState::Here,
+            MigrationState::Visiting | MigrationState::Passed => end_keeping_home(&mut entry, &us),
             // These are neither an arrival nor a visit.
             MigrationState::Leaving | MigrationState::Away | MigrationState::Here => return,
         }
@@ -166,10 +164,11 @@ pub(super) fn end_arrival_or_visit(
 }
 
 /// Ends an entry. Normally that removes it. If it has to stay for options that are still to be
-/// restored, it has no `home`, so [`StateEntry::home_for`] gives this host until then.
-fn end_and_forget_home(entry: &mut StateEntry) {
+/// restored, it goes on naming the home, so that this host is not taken for it.
+fn end_keeping_home(entry: &mut StateEntry, us: &HostName) {
+    let home = entry.home_for(us);
+    entry.home = (!home.same_host(us)).then(|| home.clone());
     entry.state = MigrationState::Here;
-    entry.home = None;
 }
 
 /// Takes the resources off the entry's list that are down, or have the options of drbd.conf again.

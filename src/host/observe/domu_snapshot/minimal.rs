@@ -76,6 +76,7 @@ impl HostState {
             read_errors: self.drbd.read_errors.clone(),
             state_entry,
             table_hosts: self.table.entry(domu).map(|entry| entry.hosts.clone()),
+            listed_homes: self.listed_homes_of_domain(system, domu),
             ignored_checks: ignored.map(ToString::to_string).collect(),
             max_pause: self
                 .table

@@ -21,6 +21,7 @@ mod replicas;
 use crate::core::asked::IfRequested;
 use crate::core::drbd::DrbdVersion;
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{Crash, DomuSnapshot};
 use crate::core::xen::Toolstack;
 use crate::drbd;
@@ -204,7 +205,7 @@ impl HostState {
         // The boot state tells a domU that was shut down from one that has not run since the boot.
         // With a state entry, its domain here may have ended by a migration instead.
         if snapshot.state_entry.is_none()
-            && snapshot.is_at_home()
+            && HostRecords::of(snapshot).is_home()
             && snapshot.seems_stopped_everywhere()
         {
             let boot_state = autostart_files::try_boot_state(system);

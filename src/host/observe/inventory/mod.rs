@@ -89,6 +89,11 @@ pub(crate) fn take_inventory(
     };
     let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
+    let own_records = host_state.own_list(system).current_records();
+    let last_seen_elsewhere = own_records
+        .filter(|(domu, listed)| listed.was_last_seen_elsewhere && filter.has_domu(domu))
+        .map(|(domu, _)| domu.clone())
+        .collect();
     let mut received_lists = host_state.received_lists(system).clone();
     for list in received_lists.values_mut() {
         list.domus.retain(|domu, _| filter.has_domu(domu));
@@ -138,6 +143,7 @@ pub(crate) fn take_inventory(
         busy_domus,
         receiving,
         awaiting_autostart,
+        last_seen_elsewhere,
         peers,
         peers_not_shown_by_kernel: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
         drbd_addresses: drbd.conf.addresses,

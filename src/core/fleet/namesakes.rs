@@ -1,0 +1,153 @@
+//! Tells two guests of one name apart. They are *namesakes* if they have different homes, and no
+//! disk in common. Either sign alone fits one guest: its entry may be in two tables, or a config
+//! may be out of date.
+//!
+//! A [`Domu`] is the guest of this host, or else that of the first host that has one.
+
+use super::{Domu, DomuOnHost};
+use crate::core::advice::{Advice, Note};
+use crate::core::domu_list::ListedDomu;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, join};
+use crate::core::placement::Placement;
+use crate::core::storage::all_resources_of;
+use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
+use crate::msg;
+
+/// Another guest with a domU's name, on one host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Namesake {
+    pub host: HostName,
+    pub resources: Vec<ResourceName>,
+    /// It has a domain on that host.
+    pub has_domain: bool,
+}
+
+impl Namesake {
+    pub(super) fn describe(&self) -> Message {
+        let resources = join(&self.resources, ", ");
+        if self.has_domain {
+            msg!(
+                "{} runs another domU of this name, on DRBD {}",
+                self.host,
+                resources
+            )
+        } else {
+            msg!(
+                "{} has another domU of this name, on DRBD {}",
+                self.host,
+                resources
+            )
+        }
+    }
+
+    pub(super) fn advice() -> Advice {
+        Advice::Do(msg!("Rename or remove one of them."))
+    }
+}
+
+/// Takes the namesakes out of `hosts`, and returns them.
+pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
+    let Some(first) = hosts
+        .iter()
+        .find(|on| !resources_of(on).is_empty())
+        .cloned()
+    else {
+        return Vec::new();
+    };
+    let (with_other_disks, rest): (Vec<usize>, Vec<usize>) =
+        (0..hosts.len()).partition(|&at| has_only_other_disks(&first, &hosts[at]));
+    if with_other_disks.is_empty() {
+        return Vec::new();
+    }
+    let Some(home) = home_by(rest.iter().map(|&at| &hosts[at])) else {
+        return Vec::new();
+    };
+    let mut namesakes = Vec::new();
+    for at in with_other_disks {
+        let on = &hosts[at];
+        if home_by([on]).is_some_and(|other| !other.same_host(&home)) {
+            namesakes.push(Namesake {
+                host: on.host.clone(),
+                resources: resources_of(on).into_iter().cloned().collect(),
+                has_domain: !on.domains.is_empty(),
+            });
+            hosts[at] = on.without_domu();
+        }
+    }
+    // The one that runs matters most.
+    namesakes.sort_by_key(|namesake| !namesake.has_domain);
+    namesakes
+}
+
+fn home_by<'h, 'a: 'h>(hosts: impl IntoIterator<Item = &'h DomuOnHost<'a>>) -> Option<HostName> {
+    let records: Vec<_> = hosts.into_iter().map(DomuOnHost::records).collect();
+    let placement = Placement::resolve(&records);
+    placement.home_name(records.first()?.host).cloned()
+}
+
+/// The resources that the host itself knows as the domU's. A snapshot also has the replicas that
+/// were named in the request for it, so there only the disks count.
+fn resources_of<'a>(on: &DomuOnHost<'a>) -> Vec<&'a ResourceName> {
+    match on.snapshot {
+        Some(snapshot) => all_resources_of(snapshot.disks.iter().as_slice()),
+        None => on.disks.iter().map(|disk| disk.name()).collect(),
+    }
+}
+
+/// Whether `other` has disks on DRBD under the domU's name, and none is a disk of `one`.
+fn has_only_other_disks(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
+    let (own, others) = (resources_of(one), resources_of(other));
+    if others.is_empty() || one.host == other.host {
+        return false;
+    }
+    let is_common = |name: &&ResourceName| match one.disk(name) {
+        // Two pairs of hosts can each have a resource of this name.
+        Some(disk) if !disk.may_be_on(other.host) => false,
+        Some(disk) if disk.is_shared() => own.contains(name) && may_have_same_volume(one, other),
+        _ => own.contains(name),
+    };
+    !others.iter().any(is_common)
+}
+
+/// Whether the two may use the same volume of a shared resource. Only snapshots can rule that out.
+fn may_have_same_volume(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
+    let [own, others] = [one, other].map(|on| match on.snapshot {
+        Some(snapshot) => written_shared_volumes(snapshot.disks.iter().as_slice()),
+        None => Vec::new(),
+    });
+    let is_common = |volume| first_not_in(std::slice::from_ref(volume), &others).is_none();
+    own.is_empty() || others.is_empty() || own.iter().any(is_common)
+}
+
+impl Domu<'_> {
+    /// Tells the namesakes apart in a domU that was made from snapshots. A migration or a recovery
+    /// does not do that, because Xen would confuse the two domains all the same.
+    pub(crate) fn without_namesakes(mut self) -> Self {
+        let namesakes = separate(&mut self.hosts);
+        Domu {
+            namesakes,
+            ..Domu::new(self.name, self.hosts, self.fleet)
+        }
+    }
+
+    pub(crate) fn has_namesake_on(&self, host: &HostName) -> bool {
+        self.namesakes.iter().any(|namesake| namesake.host == *host)
+    }
+
+    /// Why the domU is not started while a namesake runs. That may be the same system, moved to
+    /// other disks, which only the operator can tell.
+    pub(crate) fn running_namesake_note(&self) -> Option<Note> {
+        let running = self.namesakes.iter().find(|namesake| namesake.has_domain)?;
+        Some(Note::new(running.describe(), [Namesake::advice()]))
+    }
+
+    /// Whether the record in the list of `sender` is that of a namesake.
+    pub(super) fn is_namesake_in_list(&self, sender: &HostName, listed: &ListedDomu) -> bool {
+        listed.is_from_home()
+            && self.home().is_some_and(|home| !home.same_host(sender))
+            && !self
+                .disks()
+                .any(|disk| listed.resources.contains(disk.name()))
+    }
+}
