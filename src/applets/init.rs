@@ -20,7 +20,7 @@ use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
-use crate::migration::session;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
@@ -35,7 +35,7 @@ const NEW_ENTRY_OPTIONS: &str = "--live";
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
-    let host_state = session::host_state(context)?;
+    let host_state = inspect_host(context)?;
     let mut domus = candidate_domus(context, &host_state);
     let (all_domus, asker) = (InventoryScope::default(), None);
     let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;

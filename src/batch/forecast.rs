@@ -13,6 +13,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -90,7 +91,7 @@ fn inspect_both_hosts(
     // The snapshot also shows the resources in `known`, even if that host's config lacks them.
     let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
         if host.same_host(us) {
-            let host_state = session::host_state(context)?;
+            let host_state = inspect_host(context)?;
             return Ok(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
         }
         Ok(RemoteHost::new(system, us, host).inspect(domu, known)?)

@@ -19,7 +19,8 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::observe::details::{Inquiries, InquiryAnswers};
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
-use crate::host::peers::{Peers, signs_of_life};
+use crate::host::peers::Peers;
+use crate::host::store::dead_hosts;
 use crate::migration::{route, send};
 use crate::msg;
 
@@ -35,9 +36,6 @@ struct LeavingDomu {
 
 impl BatchRun<'_> {
     /// Inspects these domUs here, and on all hosts that they may migrate to.
-    ///
-    /// One thing may change on the way: if DRBD has met a host since it was declared dead, that
-    /// declaration ends.
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
@@ -50,8 +48,7 @@ impl BatchRun<'_> {
         }
 
         let peers = self.ask_targets_for_snapshots(&leaving);
-        let still_declared =
-            signs_of_life::end_declarations_by_drbd(self.context.system, &self.here.drbd);
+        let still_declared = dead_hosts::read(self.context.system);
         let dead = targets::hosts_declared_dead(&peers, &still_declared);
         let details = self.ask_for_details(&leaving, &peers);
 

@@ -10,9 +10,9 @@ use crate::batch::setbacks::RetryHistory;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::DomuName;
 use crate::host::context::Context;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::maintenance;
 use crate::messages::Language;
-use crate::migration::session;
 use crate::msg;
 use crate::system::console::RedirectedConsole;
 use crate::system::{Console, SleepEnd, To};
@@ -159,7 +159,7 @@ fn is_known_to_have_moved(
     request: &BatchRequest<'_>,
     domu: &DomuName,
 ) -> bool {
-    let Ok(here) = session::host_state(context) else {
+    let Ok(here) = inspect_host(context) else {
         return false;
     };
     let is_here = here.has_domain(domu);

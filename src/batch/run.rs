@@ -6,9 +6,9 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{Failure, failed};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, InspectError};
+use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::shutdown_list::EvacuatedDomus;
-use crate::migration::session;
 use crate::msg;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -54,17 +54,16 @@ impl<'a> BatchRun<'a> {
     }
 
     /// Updates `here` before migrations are begun, so its failure does not warn that domUs may have
-    /// moved. It also ends the declaration of a dead host that DRBD has had contact with.
+    /// moved.
     pub(crate) fn inspect_here(&mut self) -> Result<(), Failure> {
-        self.here = session::host_state(self.context)?.prefetch_for_many_domus(self.context.system);
+        self.here = inspect_host(self.context)?.prefetch_for_many_domus(self.context.system);
         Ok(())
     }
 
     /// Updates `here` after migrations were begun. Its failure says that domUs may have moved.
     pub(crate) fn inspect_here_after_migrations(&mut self) -> Result<(), Failure> {
-        let (system, toolstack) = (self.context.system, self.context.toolstack);
-        let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
-        self.here = here.prefetch_for_many_domus(system);
+        let here = inspect_host(self.context).map_err(inspection_failure)?;
+        self.here = here.prefetch_for_many_domus(self.context.system);
         Ok(())
     }
 }

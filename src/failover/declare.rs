@@ -19,10 +19,11 @@ use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{dead_hosts, history};
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::Starter;
@@ -229,7 +230,7 @@ fn begin_data_generations(
     let purpose = format!("xen-migrate failover {domu}");
     let _session = Session::start(context, us, domu, &purpose)?;
     let mut starter = Starter::begin(context, &purpose)?;
-    let host_state = session::host_state(context)?;
+    let host_state = inspect_host(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
     let wanted = WantedStart {
         planned: &planned,

@@ -16,9 +16,9 @@ use crate::core::notes::StopMark;
 use crate::core::replication::connect;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostStateCache;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::store::autostart_files;
-use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::To;
@@ -258,7 +258,7 @@ fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostNa
     };
     // This host is inspected again only if it has such a resource. If that fails, the warning is
     // left out.
-    let host_state = LazyCell::new(|| session::host_state(context));
+    let host_state = LazyCell::new(|| inspect_host(context));
     for name in resources_mirrored_with(here, dead)
         .into_iter()
         .filter(allows_two_primaries)

@@ -18,7 +18,6 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
@@ -60,7 +59,6 @@ pub(super) fn start(
     // The checks have waited for hosts that do not answer, and the waits above come on top of that.
     // So this host is inspected and checked again. DRBD is not taken from the cache.
     let host_state = checked.gate.host_state.to_cache().inspect(system)?;
-    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     let inquiry = &mut StartInquiry::new(system, &host_state)
         .skipping_absent_hosts(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;

@@ -8,9 +8,9 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::stored_note::StoredNote;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, InspectError};
+use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::inventory;
-use crate::host::peers::signs_of_life;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, resyncs};
 use crate::system::System;
@@ -21,7 +21,7 @@ pub(crate) fn inspect(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    let host_state = inspect_host(context)?;
     from_host_state(context, host_state, scope, asker)
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn from_host_state(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    save_observations(context.system, &host_state);
+    resyncs::note_progress(context.system, &host_state.drbd.replicas);
     let wants_metadata = |_: &ResourceName| true;
     inventory::take_inventory(context, host_state, scope, asker, wants_metadata)
 }
@@ -44,7 +44,7 @@ pub(crate) fn for_start(
     host_state: HostState,
     disks: &[ResourceName],
 ) -> Result<Inventory, InspectError> {
-    save_observations(context.system, &host_state);
+    resyncs::note_progress(context.system, &host_state.drbd.replicas);
     let wants_metadata = |name: &ResourceName| disks.contains(name);
     inventory::take_inventory(
         context,
@@ -53,12 +53,6 @@ pub(crate) fn for_start(
         None,
         wants_metadata,
     )
-}
-
-/// Saves what a later inspection could not see any more.
-fn save_observations(system: &dyn System, host_state: &HostState) {
-    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
-    resyncs::note_progress(system, &host_state.drbd.replicas);
 }
 
 /// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the

@@ -184,7 +184,7 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
     ) -> Vec<DeadHost> {
         // This ends the declarations whose host DRBD has met since, and returns the others.
-        let made_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+        let made_here = signs_of_life::declarations_in_force(system, &host_state.drbd);
         // The answers have only those whose host does not respond to this host either.
         let made_on_peers = answers.declared_dead.clone();
         let mut declarations = [made_here, made_on_peers].concat();

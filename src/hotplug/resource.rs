@@ -10,9 +10,8 @@ use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life;
-use crate::host::store::arrival;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::{autostart_files, domu_lock};
+use crate::host::store::{arrival, autostart_files, domu_lock};
 use crate::msg;
 use crate::system::{LockGuard, System};
 use crate::xen::store::BackendWithState;
@@ -154,7 +153,7 @@ impl<'a> LockedResource<'a> {
     /// The resource's peers that an operator has declared dead. This also ends the declarations
     /// about hosts that DRBD has met since.
     pub(super) fn dead_peers(&self) -> Vec<DiskDeclaration> {
-        let declarations = signs_of_life::end_declarations_by_drbd(self.system, &self.drbd);
+        let declarations = signs_of_life::declarations_in_force(self.system, &self.drbd);
         self.drbd
             .dead_peers(self.system, &declarations, &[self.name()])
     }

@@ -17,6 +17,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lock;
 use crate::migration::session;
 use crate::peer::RemoteHost;
@@ -56,7 +57,7 @@ impl LockedDomu {
                 return Err(Failure::new(Exit::Failed, text));
             }
         };
-        let host_state = session::host_state(context)?;
+        let host_state = inspect_host(context)?;
         let mut here = host_state.snapshot(
             context.system,
             domu,
@@ -97,7 +98,7 @@ impl LockedDomu {
 /// Inspects the domU on this host again, after a change. Nothing is sent, but the purpose
 /// `Sending` fits: it does not report the holder of the lock, which is the caller.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
-    let host_state = session::host_state(context)?;
+    let host_state = inspect_host(context)?;
     Ok(host_state.snapshot(
         context.system,
         domu,

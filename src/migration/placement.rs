@@ -15,8 +15,9 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::msg;
 
 /// The hosts to which a domU of another home may migrate, for lack of a table entry. For a domU
@@ -29,7 +30,7 @@ pub(crate) fn fallback_hosts(
     if is_home_known && !has_takeover(context.system, domu) {
         return Ok(Vec::new());
     }
-    Ok(session::host_state(context)?.fallback_hosts(context.system, domu))
+    Ok(inspect_host(context)?.fallback_hosts(context.system, domu))
 }
 
 /// Moves the domU's takeover, if it has one, to the host that runs it. Returns false if the outcome

@@ -13,8 +13,9 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lock;
-use crate::migration::{recover, send, session};
+use crate::migration::{recover, send};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, cluster, monitor, read_state_entry, remove_state_entry};
 use crate::system::SleepEnd;
@@ -86,7 +87,7 @@ fn wait_until_ready(
 ) -> CommandResult<HostState> {
     let until = context.system.clock() + parameters.timeout / 2;
     loop {
-        let host_state = session::host_state(context)?;
+        let host_state = inspect_host(context)?;
         let (_, disks) = host_state.find_config(context.system, &parameters.domu);
         let replicas = all_resources_of(&disks)
             .into_iter()

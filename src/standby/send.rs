@@ -19,8 +19,9 @@ use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self, HostState};
-use crate::host::peers::{self, signs_of_life};
+use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::peers::{self};
 use crate::host::store::domu_lists;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::msg;
@@ -85,10 +86,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
         return Ok(());
     }
     let _lock = domu_lists::lock_own(system)?;
-    let host_state = inspect::host_state(system, context.toolstack)?;
-    // A host that DRBD has met stops counting as dead. This sync runs every minute; without the
-    // timer, only the next command would notice it.
-    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+    let host_state = inspect_host(context)?;
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());

@@ -8,7 +8,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, join};
 use crate::fleet::{ask_all, domu_not_found, other_host_of_domu};
 use crate::host::context::Context;
-use crate::host::observe::inspect;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::To;
 
@@ -64,7 +64,7 @@ fn not_found_message(
     domu: &DomuName,
     fleet: &Fleet,
 ) -> CommandResult<Message> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    let host_state = inspect_host(context)?;
     // The usual message fits if no answer is missing. It also fits if this host can tell by itself
     // which host has the domU, because it then names that host.
     if fleet.have_all_answered() || other_host_of_domu(context.system, &host_state, domu).is_some()

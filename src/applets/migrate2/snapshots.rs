@@ -6,7 +6,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
-use crate::host::peers::signs_of_life;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::system::System;
 
@@ -17,8 +17,7 @@ pub(super) fn full_snapshot(
     domu: &DomuName,
     resources: &[ResourceName],
 ) -> Result<DomuSnapshot, Message> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
-    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
+    let host_state = inspect_host(context)?;
     Ok(host_state.snapshot(context.system, domu, resources, SnapshotPurpose::General)?)
 }
 
@@ -53,8 +52,7 @@ pub(super) fn inspect_several(
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let system = context.system;
     let may_be_for_start = domus.len() == 1;
-    let host_state = inspect::host_state(system, context.toolstack)?;
-    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+    let host_state = inspect_host(context)?;
     let host_state = if may_be_for_start {
         prefetch_with_cached_configs(system, host_state)
     } else {

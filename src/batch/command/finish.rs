@@ -14,7 +14,8 @@ use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::DomuName;
-use crate::host::observe::inspect::{self, HostState, InspectError};
+use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::shutdown_mark;
 use crate::msg;
 use crate::system::To;
@@ -125,7 +126,7 @@ impl BatchRun<'_> {
     /// domUs that need this host depends on the result.
     fn last_inspection(&self) -> Result<HostState, InspectError> {
         let context = self.context;
-        let inspect = || inspect::host_state(context.system, context.toolstack);
+        let inspect = || inspect_host(context);
         if self.request.is_shutdown() {
             retry_inspection(context, inspect)
         } else {

@@ -24,8 +24,9 @@ use crate::core::batch::BatchPlan;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::shutdown_mark;
-use crate::migration::{fail_if_cancelled, migrate as migrate_one, session};
+use crate::migration::{fail_if_cancelled, migrate as migrate_one};
 use std::collections::BTreeSet;
 
 /// How many plans a run makes at most. Each further one tries other hosts for the domUs that a host
@@ -92,9 +93,9 @@ pub(crate) fn run(
 /// before it has marked the host as shutting down, so that is done here.
 fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
     if !request.is_shutdown() || request.is_dry_run() {
-        return session::host_state(context);
+        return Ok(inspect_host(context)?);
     }
-    let inspected = retry_inspection(context, || session::host_state(context));
+    let inspected = retry_inspection(context, || inspect_host(context).map_err(Failure::from));
     inspected.inspect_err(|_| shutdown_mark::mark_shutting_down(context.system, context.console))
 }
 

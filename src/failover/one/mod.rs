@@ -34,11 +34,12 @@ use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::migration::replicas::{self, RepairScope};
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::msg;
 use crate::standby;
 use crate::start::procedure::StartResult;
@@ -175,7 +176,7 @@ fn inspect_this_host(
     context: Context<'_>,
     is_part_of_failover_all: bool,
 ) -> CommandResult<HostState> {
-    let host_state = session::host_state(context)?;
+    let host_state = inspect_host(context)?;
     if is_part_of_failover_all {
         let parsed = parsed_configs::read(context.system, ConfigCache::Failover);
         host_state.config_reader.import_cache(parsed);

@@ -10,8 +10,8 @@ use crate::core::inventory::InventoryScope;
 use crate::core::names::HostName;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState};
-use crate::migration::session;
+use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use std::slice;
 
@@ -20,7 +20,7 @@ pub(crate) fn ask_fleet_about_dead_hosts(
     context: Context<'_>,
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
-    ask_fleet_with_host_state(context, session::host_state(context)?, dead)
+    ask_fleet_with_host_state(context, inspect_host(context)?, dead)
 }
 
 /// Like `ask_fleet_about_dead_hosts`, with the state of this host already read.
@@ -55,7 +55,7 @@ pub(super) fn ask_fleet_with_host_state(
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
 pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
-        let host_state = match inspect::host_state(context.system, context.toolstack) {
+        let host_state = match inspect_host(context) {
             Ok(host_state) => host_state,
             Err(error) => {
                 context.err(error.message_after_changes());

@@ -14,7 +14,7 @@ use crate::failover::declare::save_declaration;
 use crate::failover::running::named_and_running_domus;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::migration::session;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::migration::{recover, replicas};
 use crate::msg;
 use std::slice;
@@ -87,7 +87,7 @@ pub(crate) fn declare_dead_for_running_domu(
         .absent_hosts_not_declared_dead();
     let mut exit = Exit::Done;
     for dead in absent_hosts {
-        let host_state = session::host_state(context)?;
+        let host_state = inspect_host(context)?;
         // A host that shows a sign of life is not declared dead. That is no failure, because the
         // domU runs.
         let Ok(fleet) = ask_fleet_with_host_state(context, host_state, slice::from_ref(&dead))

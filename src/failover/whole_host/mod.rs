@@ -27,13 +27,13 @@ use crate::core::names::{HostName, unique};
 use crate::failover::{overlooked, report};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::migration::session;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::standby;
 
 /// Runs the command. Even if every start succeeds, the result is [`Exit::PartlyFailed`] if a domU
 /// may have been overlooked.
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let mut host_state = session::host_state(context)?;
+    let mut host_state = inspect_host(context)?;
     // A peer's list may have a config for which this host has no file. It is copied now, and this
     // host is then inspected again to see it.
     if standby::copies::make_missing(context.system, &host_state) {

@@ -26,7 +26,8 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use domus::default_listed_domus;
@@ -187,7 +188,7 @@ fn inspect_when_settled(
     context: Context<'_>,
     status_of: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
 ) -> Result<LocalStatus, InspectError> {
-    let mut status = status_of(inspect::host_state(context.system, context.toolstack)?)?;
+    let mut status = status_of(inspect_host(context)?)?;
     for _ in 0..3 {
         let looks_interrupted = status.fleet.here.snapshots.iter().any(|snapshot| {
             let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
@@ -196,7 +197,7 @@ fn inspect_when_settled(
         if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
             break;
         }
-        status = status_of(inspect::host_state(context.system, context.toolstack)?)?;
+        status = status_of(inspect_host(context)?)?;
     }
     Ok(status)
 }

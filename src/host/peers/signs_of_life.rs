@@ -1,8 +1,12 @@
 //! Ends the declaration that a host is dead, when the host has shown that it is not.
+//!
+//! Only [`record`] does that. Whoever hears from a host tells it. What DRBD has seen reaches it
+//! through [`inspect_host`], with which commands begin, and through [`declarations_in_force`].
 
 use crate::core::dead_host::DeadHost;
 use crate::core::names::HostName;
-use crate::host::observe::inspect::DrbdState;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
 use crate::host::store::{dead_hosts, last_probes};
 use crate::peer::RemoteHost;
 use crate::system::System;
@@ -16,9 +20,16 @@ pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
     }
 }
 
-/// Ends the declaration about each host that DRBD has had contact with since it was declared dead.
-/// Returns the declarations that still hold.
-pub(crate) fn end_declarations_by_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
+/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this.
+pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectError> {
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    declarations_in_force(context.system, &host_state.drbd);
+    Ok(host_state)
+}
+
+/// The declarations that still hold, for a decision that relies on them. Those about hosts that
+/// DRBD has had contact with since are ended.
+pub(crate) fn declarations_in_force(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
     let mut silent = Vec::new();
     for dead in dead_hosts::read(system) {
         match drbd.sign_of_life(system, &dead) {

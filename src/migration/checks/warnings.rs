@@ -7,7 +7,7 @@ use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
-use crate::migration::session;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::To;
 
@@ -106,7 +106,7 @@ fn no_room_for_rollback(
     }
     // This host is the source, and its snapshot for sending has left out the free memory. So the
     // warning may be false, and a full snapshot has to confirm it.
-    let host_state = session::host_state(context).ok()?;
+    let host_state = inspect_host(context).ok()?;
     let full = host_state.snapshot(context.system, &source.domu, &[], SnapshotPurpose::General);
     precheck::no_room_for_rollback(&full.ok()?)
 }

@@ -24,16 +24,16 @@ use crate::core::migrate_options::{BadOption, CheckedOptions};
 use crate::core::migrate_tab::{self, Table};
 use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
-use crate::core::names::DomuName;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::status_file;
 use crate::migration::route::unlisted_target_objection;
-use crate::migration::session::{BothSnapshots, Session, host_state};
+use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, events, placement, send};
 use crate::msg;
 use crate::system::To;
@@ -137,7 +137,7 @@ fn find_route<'a>(
         &fallback_hosts,
     );
     let Some(route) = route.filter(|_| is_move_meant()) else {
-        return Err(no_route_failure(context, &host_state(context)?, domu));
+        return Err(no_route_failure(context, &inspect_host(context)?, domu));
     };
     let Some(to) = to else {
         return Ok(route);
@@ -145,7 +145,7 @@ fn find_route<'a>(
     if let Some(restricted) = route.restricted_to(to) {
         return Ok(restricted);
     }
-    let here = host_state(context)?;
+    let here = inspect_host(context)?;
     let objection = unlisted_target_objection(context, &here, domu, &route.hosts, to, flags);
     let text = msg!("{}.", objection.what);
     Err(Failure::new(Exit::Usage, text).with_advice(objection.advice))
@@ -154,7 +154,7 @@ fn find_route<'a>(
 /// Whether a disk of the domU has failed here. A host with a failed disk is refused as a target, so
 /// such a visitor is in no danger of being sent there and back.
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
-    let snapshot = host_state(context).ok().and_then(|here| {
+    let snapshot = inspect_host(context).ok().and_then(|here| {
         here.snapshot(context.system, domu, &[], SnapshotPurpose::General)
             .ok()
     });

@@ -14,8 +14,9 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::migration::replicas;
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::msg;
 
 /// Like [`inspect_replicas`], but asks no host during an unfinished migration. Its state entry
@@ -97,8 +98,7 @@ pub(super) fn refuse_if_disks_are_taken(
     // Who else uses the disks of a domU without a domain is not in the snapshot `here`. The
     // inspection that `status` makes does find that out.
     let only_this_domu = std::slice::from_ref(&here.domu);
-    let status =
-        LocalStatus::from_host_state(context, session::host_state(context)?, only_this_domu)?;
+    let status = LocalStatus::from_host_state(context, inspect_host(context)?, only_this_domu)?;
     let domu = status.fleet.domu(&here.domu);
     let Some((resource, user)) = domu
         .here()

@@ -100,7 +100,7 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     // A declaration here no longer holds if DRBD has had contact with its host since. This removes
     // those from the file, and returns the rest.
     let mut declarations =
-        signs_of_life::end_declarations_by_drbd(system, &inspect::drbd_state(system, &here.host));
+        signs_of_life::declarations_in_force(system, &inspect::drbd_state(system, &here.host));
     if !domu_here.is_declared_dead(peer, &declarations) {
         for third in hosts::inspect_third_hosts(context, here, peer) {
             declarations.extend(third.dead_hosts);

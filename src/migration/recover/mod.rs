@@ -27,12 +27,13 @@ use crate::core::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::store::domu_lock;
 use crate::migration::recover::not_source::waits_since_failover_for;
 use crate::migration::recover::report::report_disconnected;
 use crate::migration::remote::run_on;
-use crate::migration::{replicas, session, verbosity};
+use crate::migration::{replicas, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::{Console, SleepEnd};
@@ -57,7 +58,7 @@ pub(crate) fn run(
     verbosity: Verbosity,
 ) -> CommandResult {
     verbosity::run_with(context, verbosity, &|context| {
-        let host_state = session::host_state(context)?;
+        let host_state = inspect_host(context)?;
         // A domU that this host has taken over may have been started elsewhere since. Its takeover
         // then passes to that host, or ends.
         let just_started = &[];
@@ -77,7 +78,7 @@ pub(crate) fn run(
 /// does not know is refused. Unlike [`run`], this does not wait for an `xl` that still migrates the
 /// domU. That holds the domU's lock, so the recovery fails at once.
 pub(crate) fn recover_if_known(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    let host_state = session::host_state(context)?;
+    let host_state = inspect_host(context)?;
     if !host_state.knows_domu(context.system, domu) {
         let text = msg!("{} does not know {}.", host_state.host, domu);
         return Err(Failure::new(Exit::Refused, text));

@@ -15,10 +15,11 @@ use crate::core::status_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::status_file;
 use crate::migration::migrate;
 use crate::migration::search::{PeerInspection, SnapshotDepth};
-use crate::migration::session::{self, Session};
+use crate::migration::session::Session;
 use crate::msg;
 
 /// How much the first snapshots must show. A dry run and a cold move are checked on this host, and
@@ -67,7 +68,7 @@ fn inspect_here(
     session: &mut Session<'_>,
     depth: SnapshotDepth,
 ) -> CommandResult<(HostState, DomuSnapshot)> {
-    let host_state = session::host_state(session.context)?;
+    let host_state = inspect_host(session.context)?;
     migrate::print_faults(session.context, &host_state.table, &session.domu);
     let mut here = session.domains_snapshot_from(&host_state);
     // With a third host, the disks tell where else the domU may be, or may have been.

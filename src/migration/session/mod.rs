@@ -29,8 +29,7 @@ use crate::core::migration::outcome::Settlement;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, DrbdState, HostState, HostStateCache};
-use crate::host::peers::signs_of_life;
+use crate::host::observe::inspect::{DrbdState, HostStateCache};
 use crate::host::store::domu_lock;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
@@ -141,13 +140,6 @@ impl<'a> Session<'a> {
     pub(crate) fn is_unreachable_and_unchanged(&self) -> bool {
         self.peer_unreachable.get() && !self.may_have_changed.get()
     }
-}
-
-/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this.
-pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
-    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
-    Ok(host_state)
 }
 
 /// Prints a problem in the form that `status` uses.

@@ -24,7 +24,7 @@ impl StartInquiry {
         // resync between two survivors rewrites that UUID on its target. So the survivors first
         // compare what they know, and the target saves what its new UUID stands for.
         survivors::renew_absence_proofs(system, &host_state.host, &host_state.drbd, resources);
-        let still_declared = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+        let still_declared = signs_of_life::declarations_in_force(system, &host_state.drbd);
         self.probe_dead_hosts(system, host_state, &still_declared, resources);
     }
 

@@ -16,8 +16,8 @@ use crate::fleet::{self, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::{history, settings, status_file};
-use crate::migration::session;
 use crate::peer::ssh;
 use crate::status::rehearsal;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(crate) fn run_checks(
     args: &CheckArgs,
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     // Select the domUs. Unless all are checked, the findings are limited to the selected ones.
-    let host_state = session::host_state(context)?.prefetch_for_many_domus(context.system);
+    let host_state = inspect_host(context)?.prefetch_for_many_domus(context.system);
     let checked_domus = domus::select(context, &host_state, args)?;
     let checked_names: Vec<DomuName> = checked_domus
         .iter()
