@@ -16,7 +16,8 @@ use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::{hostname, inspect};
+use crate::host::observe::hostname;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
 use crate::system::{LockHolder, LockHolderState, To};
@@ -42,7 +43,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
 }
 
 fn local_status(context: Context<'_>) -> Option<LocalStatus> {
-    let host_state = inspect::host_state(context.system, context.toolstack).ok()?;
+    let host_state = inspect_host(context).ok()?;
     // Without names, the status has all domUs.
     let mut status = LocalStatus::from_host_state(context, host_state, &[]).ok()?;
     status.add_capacity(context.system);

@@ -209,6 +209,12 @@ impl ListedDomu {
         self.entry.is_some()
     }
 
+    /// Whether the domU has one of these resources in its config, or in use.
+    pub(crate) fn has_any_of(&self, resources: &[&ResourceName]) -> bool {
+        let mut own = self.resources.iter().chain(&self.resources_in_use);
+        own.any(|name| resources.contains(&name))
+    }
+
     /// Whether the sender of this record was the domU's home, if the standby that has the record is
     /// its home now.
     pub(crate) fn is_from_former_home(&self) -> bool {
@@ -275,8 +281,21 @@ pub(crate) fn volume_missing_from_config<'a>(
     found
 }
 
-/// The hosts whose lists have the domU as their own.
-pub(crate) fn listed_homes<'a>(lists: &'a ReceivedLists, domu: &DomuName) -> Vec<&'a HostName> {
-    let with_entry = lists.iter().filter(|(_, list)| list.has_entry(domu));
-    with_entry.map(|(host, _)| host).collect()
+/// The hosts whose lists have the domU as their own. `resources` are those that it has here, if any
+/// are known. A record with none of them may be that of another guest.
+pub(crate) fn listed_homes<'a>(
+    lists: &'a ReceivedLists,
+    domu: &DomuName,
+    resources: &[&ResourceName],
+) -> Vec<&'a HostName> {
+    let mut homes = Vec::new();
+    for (host, list) in lists {
+        if let Some(listed) = list.current_record(domu)
+            && listed.is_from_home()
+            && (resources.is_empty() || listed.has_any_of(resources))
+        {
+            homes.push(host);
+        }
+    }
+    homes
 }

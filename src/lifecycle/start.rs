@@ -51,7 +51,9 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     if let Some(host) = rebooting_or_running_elsewhere(&domu) {
         context.out(msg!("{} is already running on {}.", name, host));
     } else {
-        refuse_beside_namesake(&domu)?;
+        if let Some(note) = domu.running_namesake_note() {
+            return Err(refusal_with(name, note));
+        }
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
@@ -77,14 +79,6 @@ fn rebooting_or_running_elsewhere<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName
         return None;
     }
     current.running_domain().map(|_| current.host)
-}
-
-/// Refuses to create a domain while another guest of this name runs.
-fn refuse_beside_namesake(domu: &Domu<'_>) -> CommandResult<()> {
-    match domu.running_namesake_note() {
-        Some(note) if domu.here().domains.is_empty() => Err(refusal_with(&domu.name, note)),
-        _ => Ok(()),
-    }
 }
 
 fn refusal_with(name: &DomuName, note: Note) -> Failure {

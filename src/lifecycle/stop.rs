@@ -45,6 +45,9 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     let locked = LockedDomu::lock_known_and_not_migrating(context, name, "stop")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
+    if let Some(note) = domu.running_namesake_note() {
+        return Err(Failure::with_subject(Exit::Refused, name, note));
+    }
     check_may_stop(&domu)?;
     migration::fail_if_cancelled(context)?;
 

@@ -23,7 +23,8 @@ use crate::core::storage::{DiskSnapshot, is_shared_only};
 use crate::core::table_cell::TableCell;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState};
+use crate::host::observe::inspect::HostState;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
@@ -63,7 +64,7 @@ pub(super) fn find_changes(
         return Some(BTreeMap::new());
     }
     let is_somebody_checking = input.daemon.is_some() || input.round_holder.is_some();
-    let host_state = inspect::host_state(system, context.toolstack).ok()?;
+    let host_state = inspect_host(context).ok()?;
     let mut inquiry = StartInquiry::new(system, &host_state);
     let mut differing = Vec::new();
     for (file, parsed) in autostart_files::configs(system, &host_state).ok()? {

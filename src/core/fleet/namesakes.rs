@@ -4,7 +4,7 @@
 //!
 //! A [`Domu`] is the guest of this host, or else that of the first host that has one.
 
-use super::{Domu, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::advice::{Advice, Note};
 use crate::core::domu_list::ListedDomu;
 use crate::core::message::Message;
@@ -80,10 +80,19 @@ pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
     namesakes
 }
 
+/// The home of the guest that these hosts have. If no file names one, it is a host that runs the
+/// guest and starts it at boot: a guest that never migrates needs no table entry.
 fn home_by<'h, 'a: 'h>(hosts: impl IntoIterator<Item = &'h DomuOnHost<'a>>) -> Option<HostName> {
-    let records: Vec<_> = hosts.into_iter().map(DomuOnHost::records).collect();
+    let hosts: Vec<_> = hosts.into_iter().collect();
+    let records: Vec<_> = hosts.iter().map(|on| on.records()).collect();
     let placement = Placement::resolve(&records);
-    placement.home_name(records.first()?.host).cloned()
+    let is_own = |on: &&&DomuOnHost<'_>| {
+        on.has_config_for_boot && !on.domains.is_empty() && on.takeover.is_none()
+    };
+    let by_files = placement.home_name(hosts.first()?.host);
+    by_files
+        .or_else(|| hosts.iter().find(is_own).map(|on| on.host))
+        .cloned()
 }
 
 /// The resources that the host itself knows as the domU's. A snapshot also has the replicas that
@@ -135,19 +144,21 @@ impl Domu<'_> {
         self.namesakes.iter().any(|namesake| namesake.host == *host)
     }
 
-    /// Why the domU is not started while a namesake runs. That may be the same system, moved to
-    /// other disks, which only the operator can tell.
+    /// Why a domU that is down is neither started nor stopped while a namesake runs. That may be
+    /// the same system, moved to other disks, which only the operator can tell.
     pub(crate) fn running_namesake_note(&self) -> Option<Note> {
+        if self.current_host().is_some() {
+            return None;
+        }
         let running = self.namesakes.iter().find(|namesake| namesake.has_domain)?;
         Some(Note::new(running.describe(), [Namesake::advice()]))
     }
 
     /// Whether the record in the list of `sender` is that of a namesake.
     pub(super) fn is_namesake_in_list(&self, sender: &HostName, listed: &ListedDomu) -> bool {
+        let resources: Vec<_> = self.disks().map(DiskOnHost::name).collect();
         listed.is_from_home()
-            && self.home().is_some_and(|home| !home.same_host(sender))
-            && !self
-                .disks()
-                .any(|disk| listed.resources.contains(disk.name()))
+            && !listed.has_any_of(&resources)
+            && home_by(&self.hosts).is_some_and(|home| !home.same_host(sender))
     }
 }

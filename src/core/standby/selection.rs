@@ -210,3 +210,26 @@ impl SkipReason {
         }
     }
 }
+
+/// The domUs of the `own` list that this host has last seen on another one. DRBD only shows that
+/// their disks were in use there, so a domU is left out if any list has another on those disks.
+pub(crate) fn last_seen_elsewhere<'a>(
+    own: &'a DomuList,
+    received: &ReceivedLists,
+) -> Vec<&'a DomuName> {
+    let mut domus = Vec::new();
+    for (domu, listed) in own.current_records() {
+        if !listed.was_last_seen_elsewhere {
+            continue;
+        }
+        let resources: Vec<_> = listed.resources.iter().collect();
+        let mut all_records = received
+            .values()
+            .chain([own])
+            .flat_map(DomuList::current_records);
+        if !all_records.any(|(other, record)| other != domu && record.has_any_of(&resources)) {
+            domus.push(domu);
+        }
+    }
+    domus
+}

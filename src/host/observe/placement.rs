@@ -19,7 +19,7 @@ use crate::core::notes::Takeover;
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::standby::describe::InOtherLists;
 use crate::core::status_file::StateEntry;
-use crate::core::storage::own_resources_of;
+use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_notes, migrate_tab, status_file};
@@ -60,7 +60,7 @@ impl HostState {
             notes_read_error: notes_read_error.as_deref(),
             in_own_list: self.own_list(system).current_record(domu),
             in_received_lists: &in_received_lists,
-            listed_homes: listed_homes(self.received_lists(system), domu),
+            listed_homes: listed_homes(self.received_lists(system), domu, &[]),
             ..self.records_of_files(domu)
         }])
     }
@@ -80,16 +80,39 @@ impl HostState {
         if !self.has_domain(domu) || self.records_of_files(domu).home().is_some() {
             return Vec::new();
         }
-        let homes = listed_homes(self.received_lists(system), domu);
+        let lists = self.received_lists(system);
+        // Reading the config may run `xl`, so the name alone is tried first.
+        if listed_homes(lists, domu, &[]).is_empty() {
+            return Vec::new();
+        }
+        let (_, disks) = self.find_config(system, domu);
+        let homes = listed_homes(lists, domu, &all_resources_of(&disks));
         homes.into_iter().cloned().collect()
+    }
+
+    /// For a domU that another home has on `resources_there`: whether this host has a guest of its
+    /// own under that name, on none of them.
+    pub(crate) fn has_own_namesake(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        resources_there: &[&ResourceName],
+    ) -> bool {
+        if resources_there.is_empty() || !self.records_of_files(domu).is_home_by_table() {
+            return false;
+        }
+        let (_, disks) = self.find_config(system, domu);
+        let own = all_resources_of(&disks);
+        !own.is_empty() && !own.iter().any(|name| resources_there.contains(name))
     }
 
     /// The home of a domU that was started here although it is another host's, by that host's list.
     fn home_of_started_domu(&self, system: &dyn System, domu: &DomuName) -> Option<HostName> {
-        if self.listed_homes_of_domain(system, domu).is_empty() {
-            return None;
-        }
-        let placement = self.placement(system, domu, None);
+        let listed_homes = self.listed_homes_of_domain(system, domu);
+        let placement = Placement::resolve(&[HostRecords {
+            listed_homes: listed_homes.iter().collect(),
+            ..HostRecords::empty(&self.host)
+        }]);
         placement.home_name(&self.host).cloned()
     }
 

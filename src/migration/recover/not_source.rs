@@ -11,6 +11,7 @@
 //! `here` is this host's snapshot of the domU, and `there` the peer's.
 
 use super::in_order::is_in_order;
+use super::on_neither_host::was_removed_at_home;
 use super::{RecoveryScope, reconnect, report};
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -88,6 +89,9 @@ fn act_on_answer(
         return begin_again(session, peer, scope);
     }
 
+    if there.domains.is_empty() && was_removed_at_home(here, there) {
+        return Ok(RecoveryCourse::SettleHere);
+    }
     // The domU has migrated to the peer, and has stopped or is paused there.
     if reverse::has_ended_away(here, there) {
         let exit = report::report_not_running_on_peer(session.context, here, there);
@@ -154,6 +158,10 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     // waits in the same way, each would leave the recovery to the other, so neither does.
     let state_here = here.state_entry.as_ref().map(|entry| entry.state);
     if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Here) {
+        return true;
+    }
+    // Only the home can end both entries of a domU that no longer exists.
+    if here.domains.is_empty() && was_removed_at_home(there, here) {
         return true;
     }
     // A migration has left a cap on the peer, which can only be lifted there.

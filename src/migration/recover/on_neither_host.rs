@@ -74,7 +74,7 @@ pub(crate) fn end_migration(
     let [here, there] = snapshots;
     update_state_files(session, migration, &here, &there)?;
     forget_run_here_if_peer_asked(context, &domu, &here, &there);
-    if was_removed_at_home(&here) || was_removed_at_home(&there) {
+    if was_removed_at_home(&here, &there) {
         context.out(msg!(
             "{} no longer exists at its home. Its state entries were removed.",
             domu
@@ -129,7 +129,7 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     // old config.
     let is_down = snapshot.seems_stopped_everywhere()
         || was_removed(snapshot)
-        || (was_removed_at_home(other) && is_idle(snapshot));
+        || (was_removed_at_home(other, snapshot) && is_idle(snapshot));
     is_down
         && !has_changed_options
         && !may_be_arriving
@@ -145,8 +145,9 @@ fn was_removed(snapshot: &DomuSnapshot) -> bool {
     has_no_config && snapshot.table_hosts.is_none() && is_idle(snapshot)
 }
 
-fn was_removed_at_home(snapshot: &DomuSnapshot) -> bool {
-    was_removed(snapshot) && HostRecords::of(snapshot).is_home()
+/// Whether the domU was removed at its `home`, and has not got a new one on the `other` host.
+pub(super) fn was_removed_at_home(home: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    was_removed(home) && HostRecords::of(home).is_home() && !HostRecords::of(other).has_own_entry()
 }
 
 /// Whether the host has neither a domain of the domU nor an unfinished migration.
@@ -171,7 +172,7 @@ fn update_state_files(
         // stays until it runs the recovery itself.
         steps.push(Step::there(Action::EndArrivalOrVisit));
     }
-    let action_here = action_on_entry_here(session, migration, here, there);
+    let action_here = action_on_entry_here(session, migration, here);
     steps.push(Step::here(action_here));
     // In a recovery, `to` is the other host, also if this one is the target.
     let peer = &migration.to;
@@ -191,13 +192,12 @@ fn action_on_entry_here(
     session: &Session<'_>,
     migration: &Migration,
     here: &DomuSnapshot,
-    there: &DomuSnapshot,
 ) -> Action {
     // The domU has come from no other host. So this is its home, where it needs no entry.
     let Some(visiting) = migration.entry_when_stayed(&session.domu) else {
         return Action::RemoveStateEntry;
     };
-    if was_removed(here) || was_removed_at_home(there) {
+    if was_removed(here) {
         return Action::RemoveStateEntry;
     }
     // The domU was on its way to this host, and its arrival is taken back.

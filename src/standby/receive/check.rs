@@ -68,6 +68,15 @@ impl Standby<'_> {
         texts: &ConfigTexts,
     ) -> Option<(DomuName, Vec<u8>)> {
         let digest = &listed.config.as_ref()?.digest;
+        // The config of another guest of that name must not be offered in place of the one here.
+        let resources: Vec<_> = listed.resources.iter().collect();
+        if listed.is_from_home()
+            && self
+                .host_state
+                .has_own_namesake(self.system, domu, &resources)
+        {
+            return None;
+        }
         let previous_config = self
             .previous_list
             .current_record(domu)

@@ -7,8 +7,9 @@
 use super::{StartInquiry, log_error};
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::names::{DomuName, ResourceName};
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::own_resources_of;
+use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;
@@ -51,7 +52,8 @@ impl StartInquiry {
 }
 
 /// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
-/// that `domus` has for the domU. A host without its disks must not turn a domU off or on.
+/// that `domus` has for the domU. A host without its disks must not turn a domU off or on, nor
+/// may the mark of another guest of that name.
 pub(super) fn save_trusted_mark(
     system: &dyn System,
     host_state: &HostState,
@@ -59,13 +61,18 @@ pub(super) fn save_trusted_mark(
     domus: &[(&DomuName, Vec<&ResourceName>)],
 ) {
     let Some(mark) = there.mark() else { return };
-    let has_a_disk = domus
-        .iter()
-        .filter(|(domu, _)| **domu == there.domu)
+    let of_domu = domus.iter().filter(|(domu, _)| **domu == there.domu);
+    let has_a_disk = of_domu
         .flat_map(|(_, resources)| resources)
         .filter_map(|name| host_state.drbd.configured_resource(name))
         .any(|resource| resource.has_host(&there.host));
-    if has_a_disk {
+    let is_of_namesake = HostRecords::of(there).is_home_by_table()
+        && host_state.has_own_namesake(
+            system,
+            &there.domu,
+            &all_resources_of(there.disks.iter().as_slice()),
+        );
+    if has_a_disk && !is_of_namesake {
         let write = PlacementWrite::Mark(mark.clone());
         let saved = placement::save_here(system, &there.domu, &write);
         log_error(system, &there.domu, saved);

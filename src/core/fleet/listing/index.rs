@@ -129,7 +129,12 @@ impl<'a> InventoryIndex<'a> {
         let inventory = self.inventory;
         let awaits_autostart = self.awaiting_autostart.contains(domu);
         let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
-        let listed_homes = listed_homes(&inventory.received_lists, domu);
+        let config = self.configs.get(domu);
+        let resources: Vec<_> = config
+            .iter()
+            .flat_map(|config| config.all_resources())
+            .collect();
+        let listed_homes = listed_homes(&inventory.received_lists, domu, &resources);
         let was_last_seen_elsewhere = inventory.last_seen_elsewhere.contains(domu);
         if let Some(snapshot) = self.snapshots.get(domu) {
             return DomuOnHost {
@@ -142,7 +147,6 @@ impl<'a> InventoryIndex<'a> {
                 ..DomuOnHost::of(snapshot)
             };
         }
-        let config = self.configs.get(domu);
         let mut on_host = DomuOnHost {
             host: &inventory.host,
             toolstack: inventory.toolstack,

@@ -121,7 +121,7 @@ impl Domu<'_> {
         lists.any(|(host, list)| {
             let should_run = list
                 .current_record(&self.name)
-                .is_some_and(|listed| listed.should_run);
+                .is_some_and(|listed| listed.should_run && !self.is_namesake_in_list(host, listed));
             should_run && list.is_kept_current && self.answer_status(host) != AnswerStatus::Answered
         })
     }

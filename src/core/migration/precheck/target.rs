@@ -14,6 +14,7 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
+use crate::core::names::has_host;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{MigrationState, StateEntry};
@@ -27,6 +28,7 @@ impl Checks<'_> {
     pub(super) fn check_target(&mut self, there: &DomuSnapshot) {
         self.check_disk_promoters(there);
         self.check_target_host(there);
+        self.check_listed_home(there);
         self.check_domains_on_target(there);
         self.check_no_other_command_on_target(there);
         self.check_guest_fits_target(there);
@@ -62,6 +64,22 @@ impl Checks<'_> {
                 "Install the xen-drbd package there, or name the disk phy:/dev/drbd..."
             ));
             self.add_objection(Check::Config, what, advice);
+        }
+    }
+
+    /// Checks that the target is still the home, if only its list sends the domU there. That list
+    /// may be from before the domU got another home.
+    fn check_listed_home(&mut self, there: &DomuSnapshot) {
+        let goes_by_list = !self.migration.is_reverse
+            && self.here.takeover().is_none()
+            && has_host(&self.here.listed_homes, &there.host);
+        if goes_by_list && !HostRecords::of(there).is_home() {
+            let what = msg!("{} is no longer the home of {}", there.host, there.domu);
+            self.add_objection(
+                Check::Host,
+                what,
+                OwnCommand::Rebalance.as_fix_if(msg!("it should go home")),
+            );
         }
     }
 

@@ -24,13 +24,13 @@ pub(super) fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFact
         // The state file does not have the domU.
         Whereabouts::Unmoved => {
             let runs_here = matches!(facts.presence, Presence::DomainHere(_));
-            runs_here || (has_config && is_home_by_files(was_kept, record, facts))
+            runs_here || (has_config && is_kept_by_files(was_kept, record, facts))
         }
     }
 }
 
-/// Whether the files show that this host is the home of a domU that does not run here.
-fn is_home_by_files(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool {
+/// Whether the files show that this host keeps a domU that does not run here.
+fn is_kept_by_files(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool {
     let has_entry = record.entry.is_some();
     // Removing a domU makes the standbys drop it, so one sign of a home is enough to go on keeping
     // it. To begin keeping it takes more.

@@ -235,8 +235,12 @@ fn should_run(record: &ListedDomu, facts: &ListFacts) -> bool {
 
 /// Whether the home has last seen the domU on a host to which it has not migrated, as after a
 /// failover. If that host dies before it has sent a list, nothing else shows that the domU ran.
+/// Once a list has it, the later lists know more.
 fn was_last_seen_elsewhere(record: &ListedDomu, facts: &ListFacts) -> bool {
-    if !record.is_from_home() || facts.placement.whereabouts != Whereabouts::Unmoved {
+    if !record.is_from_home()
+        || facts.placement.whereabouts != Whereabouts::Unmoved
+        || facts.other_lists != InOtherLists::Unlisted
+    {
         return false;
     }
     match facts.presence {

@@ -11,13 +11,14 @@ use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, Inventory
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::PROTOCOL;
+use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::status_file::{Moment, StateFile};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::domu_lock;
-use crate::host::store::domu_notes;
-use crate::host::store::{autostart_files, maintenance, resyncs, shutdown_mark};
+use crate::host::store::{
+    autostart_files, domu_lock, domu_notes, maintenance, resyncs, shutdown_mark,
+};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -89,11 +90,14 @@ pub(crate) fn take_inventory(
     };
     let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
-    let own_records = host_state.own_list(system).current_records();
-    let last_seen_elsewhere = own_records
-        .filter(|(domu, listed)| listed.was_last_seen_elsewhere && filter.has_domu(domu))
-        .map(|(domu, _)| domu.clone())
-        .collect();
+    let last_seen_elsewhere = last_seen_elsewhere(
+        host_state.own_list(system),
+        host_state.received_lists(system),
+    )
+    .into_iter()
+    .filter(|domu| filter.has_domu(domu))
+    .cloned()
+    .collect();
     let mut received_lists = host_state.received_lists(system).clone();
     for list in received_lists.values_mut() {
         list.domus.retain(|domu, _| filter.has_domu(domu));
