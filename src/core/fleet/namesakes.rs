@@ -10,6 +10,7 @@ use crate::core::domu_list::ListedDomu;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::placement::Placement;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
 use crate::msg;
@@ -24,7 +25,12 @@ pub struct Namesake {
 }
 
 impl Namesake {
-    pub(super) fn describe(&self) -> Message {
+    /// The guest of `other`, if it is not the one that `one` has under that name.
+    pub(crate) fn on_other_host(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Namesake> {
+        separate(&mut [DomuOnHost::of(one), DomuOnHost::of(other)]).pop()
+    }
+
+    pub(crate) fn describe(&self) -> Message {
         let resources = join(&self.resources, ", ");
         if self.has_domain {
             msg!(
@@ -41,7 +47,7 @@ impl Namesake {
         }
     }
 
-    pub(super) fn advice() -> Advice {
+    pub(crate) fn advice() -> Advice {
         Advice::Do(msg!("Rename or remove one of them."))
     }
 }
@@ -130,8 +136,8 @@ fn may_have_same_volume(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
 }
 
 impl Domu<'_> {
-    /// Tells the namesakes apart in a domU that was made from snapshots. A migration or a recovery
-    /// does not do that, because Xen would confuse the two domains all the same.
+    /// Tells the namesakes apart in a domU that was made from snapshots. A recovery does not do
+    /// that, because Xen would confuse the two domains all the same.
     pub(crate) fn without_namesakes(mut self) -> Self {
         let namesakes = separate(&mut self.hosts);
         Domu {

@@ -9,6 +9,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::domu_config::settings::describe_differences;
+use crate::core::fleet::Namesake;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::placement::HostRecords;
@@ -162,6 +163,9 @@ pub(crate) enum ConfigUpdate {
 
 /// What `check --sync` has to do about the config on `there`. `None`: nothing.
 pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+    if Namesake::on_other_host(here, there).is_some() {
+        return None;
+    }
     // The usual case: `there` has the disks, and either no config or a copy that differs.
     if here.should_send_config_to(there) {
         return Some(ConfigUpdate::Copy);

@@ -70,8 +70,9 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
     if is_checked_here(flags, there) {
         here = session.snapshot_from(&host_state)?;
     }
-    // The peer sends a domU only to a host that is allowed to fetch it.
-    if let Some(objection) = precheck::refusal_to_send(there, us) {
+    // The peer sends only this very guest, and only to a host that is allowed to fetch it.
+    let objection = precheck::namesake_objection(&here, there);
+    if let Some(objection) = objection.or_else(|| precheck::refusal_to_send(there, us)) {
         return Err(Failure::new(Exit::Refused, objection.what).with_advice(objection.advice));
     }
 

@@ -119,7 +119,7 @@ impl RestorationPlanner<'_> {
         // The former home may not have sent a list since it has given the domU up.
         let lists = host_state.received_lists(system).values();
         let mut records = lists.filter_map(|list| list.current_record(domu));
-        if let Some(at_former_home) = records.find(|listed| listed.is_from_home()) {
+        if let Some(at_former_home) = records.find(|listed| listed.is_from_former_home()) {
             return at_former_home.config_path_at_home(domu);
         }
         let placement = host_state.placement(system, domu, Some(copy_path));

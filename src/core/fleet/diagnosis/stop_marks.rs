@@ -7,7 +7,7 @@
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::names::HostName;
-use crate::core::placement::DesiredState;
+use crate::core::placement::{DesiredState, Home};
 
 impl Domu<'_> {
     /// The problems of the hosts whose marks are unreadable or stale.
@@ -21,7 +21,15 @@ impl Domu<'_> {
                 );
             }
         }
+        // No host claims a domU that was removed or renamed, and no list makes a failover start it.
+        let is_removed = self.placement.home == Home::Unknown
+            && self.current_host().is_none()
+            && self.hosts.iter().all(|on| on.table_hosts.is_none())
+            && !self.here().has_config;
         for on in self.hosts_with_stale_stop_mark() {
+            if is_removed && !on.has_config_for_boot {
+                continue;
+            }
             let problem = self.missed_command_problem();
             found.extend(problem.map(|problem| self.problem_on(on, problem)));
         }

@@ -33,6 +33,7 @@ pub(crate) use way_back::{has_no_way_back, refusal_to_send};
 
 use crate::core::advice::Advice;
 use crate::core::check::Check;
+use crate::core::fleet::Namesake;
 use crate::core::message::Message;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
@@ -75,16 +76,28 @@ pub(crate) fn all_objections(
         (Transfer::Cold, Some(there)) => cold::objections(here, there, migration),
         (Transfer::Cold, None) => vec![no_key_objection(&migration.to)],
     };
-    // A busy domU, one that exists twice, or an interrupted migration can be the cause of all other
-    // objections. So only that cause is reported.
+    // A busy domU, a namesake, a domU that exists twice, or an interrupted migration can be the cause
+    // of all other objections. So only that cause is reported.
     if found.iter().any(|o| o.check == Check::Busy) {
         found.retain(|o| o.check == Check::Busy);
+    } else if let Some(namesake) = there.and_then(|there| namesake_objection(here, there)) {
+        found = vec![namesake];
     } else if there.is_some_and(|there| here.exists_twice_with(there)) {
         found.retain(|o| o.check == Check::Name);
     } else if let Some(unfinished) = found.iter().position(|o| o.check == Check::Interrupted) {
         found = vec![found.swap_remove(unfinished)];
     }
     found
+}
+
+/// The objection that the other host has a guest of its own under the domU's name.
+pub(crate) fn namesake_objection(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Objection> {
+    let namesake = Namesake::on_other_host(here, there)?;
+    Some(Objection::new(
+        Check::Name,
+        namesake.describe(),
+        Namesake::advice(),
+    ))
 }
 
 /// The two hosts of a migration, and the objections found so far. Each method that checks something
