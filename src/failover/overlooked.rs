@@ -302,17 +302,23 @@ pub(super) fn report_broken_configs(
             return true;
         }
     };
-    let mut may_be_down = false;
+    let mut unusable = Vec::new();
     for (file, parsed) in boot_configs {
-        if let Err(why) = parsed {
-            context.err(msg!(
-                "The domU of {} may be down, and cannot be started:\n  {}",
-                file,
-                why
-            ));
-            may_be_down = true;
+        unusable.extend(parsed.err().map(|why| (file, why.to_string())));
+    }
+    for (path, why) in here.unusable_configs_outside_boot(context.system) {
+        if unusable.iter().all(|(known, _)| *known != path) {
+            unusable.push((path, why));
         }
     }
+    for (file, why) in &unusable {
+        context.err(msg!(
+            "The domU of {} may be down, and cannot be started:\n  {}",
+            file,
+            why
+        ));
+    }
+    let mut may_be_down = !unusable.is_empty();
     // These configs are valid, but a disk is not there, or only one host at a time can use it.
     let marks = placement::marks(context.system);
     for (domu, why) in here.domus_with_unusable_disk(context.system) {

@@ -40,13 +40,13 @@ pub(super) fn expected_to_run(
     domus
 }
 
-/// The configs that `xen-drbd-auto` has tried, and from which it can start nothing. Those of the
-/// `shown` domUs are left out, because their problems are reported with them.
-pub(super) fn unusable_configs(
+/// The paths of the configs that `xen-drbd-auto` has tried, and from which it can start nothing.
+/// Those of the `shown` domUs are left out, because their problems are reported with them.
+pub(super) fn failed_configs(
     system: &dyn System,
     host_state: &HostState,
     shown: &[DomuName],
-) -> Vec<HostProblem> {
+) -> Vec<String> {
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // `xen-drbd-auto` has tried no config yet.
     if boot_state.domus.is_empty() {
@@ -77,7 +77,7 @@ pub(super) fn unusable_configs(
             harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
         }
     }
-    let mut problems = Vec::new();
+    let mut paths = Vec::new();
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         // Only a config about which `xen-drbd-auto` has decided since the boot is reported.
@@ -85,17 +85,20 @@ pub(super) fn unusable_configs(
         // A config with an error is not among `all_configs`, so only its file name tells its domU.
         let is_accounted_for = || accounted_for.iter().any(|domu| is_named_after(&path, domu));
         if was_tried && !harmless_paths.contains(&path) && !is_accounted_for() {
-            problems.push(HostProblem {
-                resource: None,
-                what: msg!(
-                    "the domU of {} may be down: that config has an error, or no DRBD disk",
-                    path
-                ),
-                fix: None,
-                condition: None,
-                is_critical: true,
-            });
+            paths.push(path);
         }
     }
-    problems
+    paths
+}
+
+/// The problem for one of the [`failed_configs`].
+pub(super) fn failed_config_problem(path: &str) -> HostProblem {
+    let what = msg!(
+        "the domU of {} may be down: that config has an error, or no DRBD disk",
+        path
+    );
+    HostProblem {
+        is_critical: true,
+        ..HostProblem::new(what, None)
+    }
 }

@@ -100,6 +100,7 @@ pub(crate) fn send_to(
     {
         there.config = IfRequested::Known(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
+            rivals: None,
             ..config_here.clone()
         }));
     }

@@ -147,7 +147,7 @@ pub(crate) fn find_config(
         let why = msg!("no config for it on this host");
         return Err(not_started(domu, Exit::Usage, why).with_advice(find));
     };
-    let planned = autostart_files::plan_start(system, host_state, &config.path);
+    let planned = autostart_files::plan_start_of_found(system, host_state, &config);
     let planned = planned.map_err(|why| {
         let exit = match why {
             ConfigError::Refused(_) => Exit::Usage,
@@ -158,6 +158,10 @@ pub(crate) fn find_config(
     if planned.domu != *domu {
         let why = msg!("{} is the config of {}", planned.path, planned.domu);
         return Err(not_started(domu, Exit::Usage, why));
+    }
+    if let Some(rivals) = config.rivals.filter(|rivals| !rivals.are_equal) {
+        // As an error, so that it gets past the `--quiet` of the workers of `failover ALL`.
+        context.err(msg!("Warning: {}", rivals.describe()));
     }
     Ok(planned)
 }

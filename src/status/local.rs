@@ -45,11 +45,12 @@ pub(super) fn run(
     for domu in &known {
         report.add_problems(&domu.problems(), reader);
     }
-    let mut config_problems_here = Vec::new();
-    if shows_all_domus {
+    let config_problems_here = if shows_all_domus {
         add_problems_of_unlisted_domus(system, &status, report);
-        config_problems_here = status.setup_problems(system);
-    }
+        status.setup_problems(system)
+    } else {
+        host_state.rival_config_problems(system, |domu| named.contains(domu))
+    };
     for problem in &config_problems_here {
         report.add_host_problem(&here.host, problem, reader);
     }

@@ -1,9 +1,11 @@
 //! What a domU's config file defines, as its toolstack reads it, and which files count as configs.
 //!
 //! * [`disks`] tells which DRBD resources its disks use, and why they could not be started.
+//! * [`rivals`] chooses between files that define the same domU.
 //! * [`settings`] makes two configs comparable.
 
 pub(crate) mod disks;
+pub(crate) mod rivals;
 pub(crate) mod settings;
 
 pub use crate::core::domu_config::disks::{DrbdUse, resolve_resource};

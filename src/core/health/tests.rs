@@ -31,6 +31,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         with_our_handler: vec![],
         without_handler: vec![],
         damaged_files: vec![],
+        config_problems: vec![],
         in_login_session: vec![],
         peers_with_several_keys: vec![],
         daemon_died: false,

@@ -301,6 +301,7 @@ mod tests {
             read_error: None,
             settings: Some(settings_of(&[("memory", memory)])),
             requirements: None,
+            rivals: None,
         })
     }
 

@@ -140,6 +140,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
             read_error: None,
             settings: None,
             requirements: None,
+            rivals: None,
         })),
         resources_used_by_others: IfRequested::default(),
         bridges_used: IfRequested::default(),

@@ -1,6 +1,7 @@
 //! The config file of a domU on one host, what a start from it would use, and when it is sent to
 //! another host.
 
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::names::{ResourceName, join, unique};
@@ -28,6 +29,10 @@ pub struct ConfigSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "boot")]
     pub requirements: Option<ConfigRequirements>,
+    /// The files of its folder that define the domU, if there are several. If none of them counts,
+    /// `read_error` says so too, for older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rivals: Option<RivalConfigs>,
 }
 
 impl ConfigSnapshot {

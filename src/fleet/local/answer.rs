@@ -51,7 +51,10 @@ fn inventory_for_status(
         status.add_unmanaged_domains(context.system);
         status.host_problems(context.system)
     } else {
-        Vec::new()
+        let is_wanted = |domu: &_| scope.includes(domu);
+        status
+            .host_state
+            .rival_config_problems(context.system, is_wanted)
     };
 
     // What a failover to this host needs to know: what fits here, and what the gate would refuse.

@@ -33,15 +33,27 @@ impl LocalStatus {
         problems
     }
 
+    fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let (host_state, snapshots) = (&self.host_state, &self.fleet.here.snapshots);
+        let failed = boot_domus::failed_configs(system, host_state, &self.listed);
+        let mut problems: Vec<HostProblem> = failed
+            .iter()
+            .map(|path| boot_domus::failed_config_problem(path))
+            .collect();
+        problems.extend(host_state.faulty_config_problems(system, snapshots, &failed));
+        problems.extend(host_state.rival_config_problems(system, |_| true));
+        problems
+    }
+
     /// The problems that are neither in DRBD nor in a line of the table:
     ///
-    /// * configs from which nothing can start at boot,
+    /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
     /// * domUs in login sessions.
     pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.listed);
+        let mut problems = self.config_problems(system);
         problems.extend(domu_lists::problems(system));
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {

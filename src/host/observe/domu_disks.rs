@@ -236,7 +236,10 @@ impl HostState {
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
     pub(super) fn layers_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
         let configs = self.parse_all_config_files(system);
-        let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
+        let of_configs = configs
+            .iter()
+            .flat_map(|file| &file.config)
+            .flat_map(|config| &config.disks);
         let of_domains = self
             .stored_configs_of_all_domains(system)
             .iter()

@@ -68,7 +68,10 @@ pub(super) fn inspect(
     let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
     let reverse_ssh_error =
         asker.and_then(|asker| why_asker_is_unreachable(system, host_state, asker));
+    let mut config_problems = host_state.faulty_config_problems(system, &snapshots, &[]);
+    config_problems.extend(host_state.rival_config_problems(system, |_| true));
     Ok(Health {
+        config_problems,
         is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
         is_etc_xen_full: is_full(system, "/etc/xen"),
         // Pacemaker and LINSTOR count too, because they bring up the resources themselves.

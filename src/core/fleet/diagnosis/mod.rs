@@ -267,7 +267,9 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
         .filter(|what| !host_errors.contains(what))
         .map(|what| Problem::ReadError(what.clone()))
         .collect();
+    // The host reports rival configs itself.
     if let Some(config) = snapshot.config.found()
+        && config.rivals.is_none()
         && let Some(why) = &config.read_error
     {
         problems.push(Problem::UnreadableConfig {

@@ -25,6 +25,9 @@ pub(super) fn check(
     for damaged in &health.damaged_files {
         findings.push(warning_of(facts, host, "damaged", &damaged.problem));
     }
+    for problem in &health.config_problems {
+        findings.push(Finding::warning(host, "config", problem.what.clone()));
+    }
     // The qemu of such a domU belongs to a login session, so a shutdown of the host kills it before
     // the domU can migrate.
     for domu in &health.in_login_session {

@@ -1,30 +1,66 @@
 //! Reads all config files on this host once, and answers questions about all of its domUs.
 
 use super::config_paths;
-use crate::core::domu_config::{self, DomuConfig};
+use super::parsed_file::ParsedFile;
+use crate::core::domu_config;
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::inventory::ConfigSummary;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::storage::{DiskSnapshot, own_resources_of, shared_resources_of};
-use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
 
-impl HostState {
-    /// Every domU that a config file defines, without the files that the toolstack does not accept.
-    /// The files are read once.
-    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
-        self.all_configs
-            .get_or_init(|| self.summarize_all_configs(system))
+/// What all config files of this host define.
+#[derive(Debug)]
+pub(in crate::host::observe) struct ConfigIndex {
+    /// One for each domU that has a config that counts.
+    pub(super) configs: Vec<ConfigSummary>,
+    pub(super) rivals: Vec<RivalConfigs>,
+    /// The files that define no domU. Not all of them are meant to.
+    pub(super) faulty: Vec<ParsedFile>,
+}
+
+impl ConfigIndex {
+    pub(super) fn rivals_for(&self, domu: &DomuName) -> Option<&RivalConfigs> {
+        self.rivals.iter().find(|rivals| rivals.domu == *domu)
     }
 
-    /// Parses every config file. Returns those that the toolstack accepts, in the order of the
-    /// search, so the first that defines a domU counts.
+    /// Whether any file is for the domU, usable or not.
+    pub(super) fn mentions(&self, domu: &DomuName) -> bool {
+        self.configs.iter().any(|config| config.domu == *domu)
+            || self.rivals_for(domu).is_some()
+            || self.faulty.iter().any(|file| file.is_for(domu))
+    }
+}
+
+impl HostState {
+    /// Every domU that has a config that counts. The files are read once.
+    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
+        &self.config_index(system).configs
+    }
+
+    pub(super) fn config_index(&self, system: &dyn System) -> &ConfigIndex {
+        self.config_index.get_or_init(|| {
+            let files = self.parse_all_config_files(system);
+            let rivals = self.all_rivals(system, &files);
+            let (valid, faulty) = files
+                .into_iter()
+                .partition(|file| file.definition().is_ok());
+            ConfigIndex {
+                configs: self.summarize_configs(system, valid, &rivals),
+                rivals,
+                faulty,
+            }
+        })
+    }
+
+    /// Parses every config file, in the order of the search.
     pub(in crate::host::observe) fn parse_all_config_files(
         &self,
         system: &dyn System,
-    ) -> Vec<(ConfigText, DomuConfig)> {
+    ) -> Vec<ParsedFile> {
         let in_table = self.table.entries.iter().map(|entry| &entry.domu);
         let in_state_file = self
             .status_file
@@ -32,33 +68,39 @@ impl HostState {
             .iter()
             .map(|state_entry| &state_entry.domu);
         let known: Vec<&DomuName> = in_table.chain(in_state_file).collect();
-        let files = config_paths(system, &known)
-            .iter()
-            .filter_map(|path| ConfigText::open(system, path).ok())
-            .collect();
-        let read = self
-            .config_reader
-            .read(system, self.toolstack, files)
-            .into_iter();
-        read.filter_map(|(file, config)| Some((file, config.ok()?)))
-            .collect()
+        self.parse_files(system, &config_paths(system, &known), |_| true)
     }
 
-    /// Reads all configs, and returns one summary for each domU.
-    fn summarize_all_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
+    /// One summary for each domU that the `files` define, unless it has `rivals` of which none
+    /// counts.
+    fn summarize_configs(
+        &self,
+        system: &dyn System,
+        mut files: Vec<ParsedFile>,
+        rivals: &[RivalConfigs],
+    ) -> Vec<ConfigSummary> {
+        // From here on, the first file that defines a domU counts.
+        files.sort_by_key(|file| rivals.iter().any(|rivals| rivals.rules_out(file.path())));
         let mut found: Vec<ConfigSummary> = Vec::new();
         // The *absent* disks, whose paths do not exist here, each with the index of its config.
         let mut absent_disks = Vec::new();
-        for (file, config) in self.parse_all_config_files(system) {
-            let Ok(domu) = config.name.parse() else {
+        for file in &files {
+            let Ok((domu, config)) = file.definition() else {
                 continue;
             };
+            if rivals
+                .iter()
+                .any(|rivals| rivals.domu == domu && rivals.chosen.is_none())
+            {
+                continue;
+            }
+            let path = file.path().to_string();
             if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
                 // An earlier file defines this domU, so this one is only noted as a duplicate.
                 // A copy from a peer is not one of the operator's files, so it is no duplicate.
-                let is_copy = file.path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
+                let is_copy = path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
                 if !is_copy {
-                    first.other_paths.push(file.path);
+                    first.other_paths.push(path);
                 }
                 continue;
             }
@@ -71,7 +113,7 @@ impl HostState {
             {
                 absent_disks.push((config_index, disk.clone()));
             }
-            found.push(self.summarize_config(domu, file.path, &disks));
+            found.push(self.summarize_config(domu, path, &disks));
         }
         // On which shared resources an absent disk may appear depends on all configs, so that is
         // filled in last.
@@ -93,7 +135,7 @@ impl HostState {
         found
     }
 
-    /// What one config shows by itself. `summarize_all_configs` adds what depends on the other
+    /// What one config shows by itself. `summarize_configs` adds what depends on the other
     /// files: `other_paths`, `missing_disk`, and the shared resources of absent disks.
     fn summarize_config(
         &self,

@@ -1,24 +1,31 @@
 //! Finds the config file of a domU on this host.
 //!
 //! A file need not be named after the domU that it defines, so the folders have to be searched.
-//! They are searched in the order of [`FOLDERS`], and the first file that defines a domU counts.
-//! The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds the copies
+//! They are searched in the order of [`FOLDERS`], and the first folder that defines a domU counts.
+//! If several of its files do, [`rivals`] chooses. The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds the copies
 //! that peers have sent.
 //!
 //! A command that deals with many domUs first reads every file once, with `all_configs` of the
 //! submodule. `find_config` then uses that result as a cache.
 
 mod all_domus;
+mod parsed_file;
+mod problems;
+mod rivals;
 
+pub(super) use all_domus::ConfigIndex;
+pub(crate) use parsed_file::domu_of_config;
+
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::{self, BOOT_FOLDER};
 use crate::core::names::DomuName;
-use crate::core::plain_text;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
+use parsed_file::{ParsedFile, may_be_for};
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -36,8 +43,9 @@ pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
 
 impl HostState {
     /// The config file of a domU, and the disks in it. If no valid file is found, a faulty one that
-    /// is named after the domU is returned, with its `read_error` and without disks. Such a file in
-    /// the boot folder ends the search, even if a later one is valid.
+    /// is meant for the domU is returned, with its `read_error` and without disks. Such a file in
+    /// the boot folder ends the search, even if a later folder has a valid one. So do rivals of
+    /// which none counts.
     pub(crate) fn find_config(
         &self,
         system: &dyn System,
@@ -46,53 +54,84 @@ impl HostState {
         if let Some((config, disks)) = self.config_from_cache(system, domu) {
             return (Some(config), disks);
         }
-        let mut broken: Option<ConfigSnapshot> = None;
-        for path in self.paths_to_search(system, domu) {
-            let is_for_boot = path.starts_with(BOOT_FOLDER);
-            match self.read_as_config_of(system, &path, domu) {
-                Ok(Some((config, disks))) => return (Some(config), disks),
-                Err(why) if broken.is_none() && is_named_after(&path, domu) => {
-                    broken = Some(ConfigSnapshot {
-                        path,
-                        digest: String::new(),
-                        read_error: Some(why),
-                        settings: None,
-                        requirements: None,
-                    });
-                    // The boot reads this file, so no other one may stand in for it unnoticed.
-                    if is_for_boot {
-                        break;
-                    }
-                }
-                Ok(None) | Err(_) => {}
+        let mut faulty = None;
+        let all_paths = self.paths_to_search(system, domu);
+        for paths in all_paths.chunk_by(|one, other| folder_of(one) == folder_of(other)) {
+            let files = self.files_for(system, paths, domu);
+            if let Some((config, disks)) = self.choose_config(system, domu, &files) {
+                return (Some(config), disks);
+            }
+            let Some(file) = files.first() else { continue };
+            faulty.get_or_insert_with(|| self.observe_config(system, file, None).0);
+            // The boot reads this file, so no other one may stand in for it unnoticed.
+            if folder_of(file.path()) == BOOT_FOLDER {
+                break;
             }
         }
-        (broken, Vec::new())
+        (faulty, Vec::new())
     }
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
-    /// from peers are left out.
+    /// from peers are left out, and so is a rival that does not count: it may be another guest's.
     pub(crate) fn config_files_of_domu(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
-        paths.retain(|path| {
-            let defines = match self.read_as_config_of(system, path, domu) {
-                Ok(found) => found.is_some(),
-                Err(_) => is_named_after(path, domu),
-            };
-            defines && !path.starts_with(domu_config::CONFIG_COPIES_FOLDER)
-        });
-        paths
+        paths.retain(|path| folder_of(path) != domu_config::CONFIG_COPIES_FOLDER);
+        let files = self.files_for(system, &paths, domu);
+        let rivals = self.all_rivals(system, &files);
+        let mut own = Vec::new();
+        for file in files {
+            let is_ruled_out = rivals
+                .iter()
+                .any(|rivals| !rivals.are_equal && rivals.rules_out(file.path()));
+            if is_named_after(file.path(), domu) || (file.definition().is_ok() && !is_ruled_out) {
+                own.push(file.text.path);
+            }
+        }
+        own
+    }
+
+    /// Those of the files at `paths` that define the domU, or are meant to.
+    fn files_for(&self, system: &dyn System, paths: &[String], domu: &DomuName) -> Vec<ParsedFile> {
+        let mut files = self.parse_files(system, paths, |file| may_be_for(file, domu));
+        files.retain(|file| file.is_for(domu));
+        files
+    }
+
+    /// The domU's config among its `files` in one folder. `None`: none of them is valid.
+    fn choose_config(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        files: &[ParsedFile],
+    ) -> Option<FoundConfig> {
+        let first_valid = files.iter().find(|file| file.definition().is_ok())?;
+        let Some(rivals) = self.rivals_of(system, domu, &Vec::from_iter(files)) else {
+            return Some(self.observe_config(system, first_valid, None));
+        };
+        let mut all = files.iter();
+        if let Some(chosen) = all.find(|file| rivals.chosen.as_deref() == Some(file.path())) {
+            return Some(self.observe_config(system, chosen, Some(rivals)));
+        }
+        // Advice names this file as the one to correct.
+        let faulty = files.iter().find(|file| file.definition().is_err());
+        let why = rivals.describe().english();
+        Some(unusable_config(
+            faulty.unwrap_or(first_valid),
+            why,
+            Some(rivals),
+        ))
     }
 
     /// The files in which to search for a domU's config.
     fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
-        let configs = self.all_configs.get();
-        let may_be_defined =
-            configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu));
-        // If all configs were read and none defines the domU, only a file that was left out then
-        // can still be found, such as a faulty one. Without a sign of that the search is skipped,
-        // or every table entry without a config would open all the files again.
-        if may_be_defined || has_file_with_exact_name(system, domu) {
+        let may_be_found = self
+            .config_index
+            .get()
+            .is_none_or(|index| index.mentions(domu));
+        // If all configs were read and none is for the domU, only a file that was left out then, or
+        // is new, can still be found. Without a sign of that the search is skipped, or every table
+        // entry without a config would open all the files again.
+        if may_be_found || has_file_with_exact_name(system, domu) {
             config_paths(system, &[domu])
         } else {
             Vec::new()
@@ -107,7 +146,7 @@ impl HostState {
         system: &dyn System,
         domu: &DomuName,
     ) -> Option<ConfigText> {
-        if self.toolstack == Toolstack::Xm || self.all_configs.get().is_some() {
+        if self.toolstack == Toolstack::Xm || self.config_index.get().is_some() {
             return None;
         }
         let paths = config_paths(system, &[domu]);
@@ -119,66 +158,68 @@ impl HostState {
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking
     /// at 1,000 domUs would open 1,000 files for each of them. `None`: the caller has to search.
     fn config_from_cache(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
-        let configs = self.all_configs.get()?;
-        let path = &configs.iter().find(|config| &config.domu == domu)?.path;
+        let index = self.config_index.get()?;
+        let path = &index
+            .configs
+            .iter()
+            .find(|config| &config.domu == domu)?
+            .path;
         // `all_configs` skips `/etc/xen/DOMU` unless the table or the state file has the domU. A
         // search does read that file, and may come to it before the one in the cache.
         let without_ending = format!("/etc/xen/{domu}");
         if *path != without_ending && system.read(Path::new(&without_ending)).is_ok() {
             return None;
         }
-        // `all_configs` also leaves out a faulty file in the boot folder, which would end a search.
-        if self.has_other_file_for_boot(system, domu, path) {
+        // `all_configs` also leaves out a faulty file in the boot folder, which may end a search.
+        let mut faulty = index.faulty.iter();
+        if faulty.any(|file| folder_of(file.path()) == BOOT_FOLDER && file.is_for(domu)) {
             return None;
         }
-        self.read_as_config_of(system, path, domu).ok()?
+        let file = self
+            .files_for(system, std::slice::from_ref(path), domu)
+            .pop()?;
+        file.definition().ok()?;
+        Some(self.observe_config(system, &file, index.rivals_for(domu).cloned()))
     }
 
-    /// Whether the boot folder has a file other than `path` that is named after the domU.
-    fn has_other_file_for_boot(&self, system: &dyn System, domu: &DomuName, path: &str) -> bool {
-        let names = self
-            .boot_files
-            .get_or_init(|| system.list(Path::new(BOOT_FOLDER)).unwrap_or_default());
-        names
-            .iter()
-            .any(|name| is_named_after(name, domu) && format!("{BOOT_FOLDER}/{name}") != path)
-    }
-
-    /// Reads one file as the domU's config. `None` if it defines another domU.
-    fn read_as_config_of(
+    /// What a snapshot has of a config file, and the disks in it.
+    fn observe_config(
         &self,
         system: &dyn System,
-        path: &str,
-        domu: &DomuName,
-    ) -> Result<Option<FoundConfig>, String> {
-        let file = ConfigText::open(system, path)?;
-        // Only a file that mentions the domU is parsed, because that runs the toolstack.
-        let may_define = stem(path) == domu.as_str()
-            || plain_text::normalized_text(&file.bytes).contains(domu.as_str());
-        if !may_define {
-            return Ok(None);
-        }
-        let mut read = self.config_reader.read(system, self.toolstack, vec![file]);
-        // There is one result for each file.
-        let Some((file, config)) = read.pop() else {
-            return Ok(None);
+        file: &ParsedFile,
+        rivals: Option<RivalConfigs>,
+    ) -> FoundConfig {
+        let config = match file.definition() {
+            Ok((_, config)) => config,
+            Err(why) => return unusable_config(file, why, rivals),
         };
-        let config = config.map_err(|why| why.to_string())?;
-        if config.name != domu.as_str() {
-            return Ok(None);
-        }
         let observed = ConfigSnapshot {
-            path: file.path.clone(),
-            digest: file.digest(),
+            path: file.path().to_string(),
+            digest: file.text.digest(),
             read_error: None,
-            requirements: Some(self.requirements_of_config(system, &config)),
-            settings: Some(config.settings),
+            requirements: Some(self.requirements_of_config(system, config)),
+            settings: Some(config.settings.clone()),
+            rivals,
         };
-        Ok(Some((
-            observed,
-            self.disks_of_config(system, &config.disks),
-        )))
+        (observed, self.disks_of_config(system, &config.disks))
     }
+}
+
+/// A config from which no domU starts, for the reason `why`.
+fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>) -> FoundConfig {
+    let observed = ConfigSnapshot {
+        path: file.path().to_string(),
+        digest: String::new(),
+        read_error: Some(why),
+        settings: None,
+        requirements: None,
+        rivals,
+    };
+    (observed, Vec::new())
+}
+
+fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.
@@ -203,7 +244,7 @@ pub(super) fn stem(path: &str) -> &str {
         .unwrap_or(name)
 }
 
-/// The files that may be configs; the first that defines a domU counts. `/etc/xen` holds other
+/// The files that may be configs, in the order of the search. `/etc/xen` holds other
 /// files as well: there, a file without `.cfg` or `.conf` must be named like one of the `known`
 /// domUs.
 fn config_paths(system: &dyn System, known: &[&DomuName]) -> Vec<String> {

@@ -13,7 +13,6 @@ mod error;
 
 use crate::core::domu_list::{DomuList, ReceivedLists};
 use crate::core::drbd::DrbdVersion;
-use crate::core::inventory::ConfigSummary;
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::network::Bridges;
@@ -23,6 +22,7 @@ use crate::core::status_file::StateFile;
 use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
+use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::{bridges, hostname};
 use crate::host::store::status_file;
@@ -70,10 +70,8 @@ pub(crate) struct HostState {
     pub(super) balloon: OnceCell<u64>,
 
     // The domUs: their configs, and where they belong.
-    /// Every domU that a config file defines.
-    pub(super) all_configs: Rc<OnceCell<Vec<ConfigSummary>>>,
-    /// The names in `/etc/xen/drbd-auto`.
-    pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
+    /// What all config files define.
+    pub(super) config_index: Rc<OnceCell<ConfigIndex>>,
     /// The domUs that this host keeps in place of their homes.
     pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
     /// The list of domUs that this host sends to its standbys.

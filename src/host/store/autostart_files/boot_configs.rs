@@ -2,18 +2,21 @@
 //! have come here from another host.
 
 use super::FOLDER;
-use super::planned_start::{PlannedStart, plan_start, plan_starts};
+use super::planned_start::{
+    PlannedStart, plan_start_of_found, plan_starts, read_error, rivals_error,
+};
 use crate::core::domu_config;
 use crate::core::file_error::printable;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
+use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
 use crate::xen::ConfigError;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashSet};
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -29,35 +32,62 @@ pub(crate) fn configs(
     host_state: &HostState,
 ) -> Result<Vec<NamedConfig>, Message> {
     let files = config_file_names(system)?;
-    let paths = files.iter().map(|file| format!("{FOLDER}/{file}"));
-    let mut found = plan_starts(system, host_state, paths.collect());
-    // If two files define the same domU, the first one is used, and the second one is an error.
-    let mut path_by_domu: HashMap<DomuName, String> = HashMap::new();
-    for planned in &mut found {
-        let Ok(start) = planned else { continue };
-        if let Some(path) = path_by_domu.get(&start.domu) {
-            let why = format!("{} is defined by {path} already", start.domu);
-            *planned = Err(ConfigError::Refused(vec![why]));
-        } else {
-            path_by_domu.insert(start.domu.clone(), start.path.clone());
+    let paths: Vec<String> = files
+        .iter()
+        .map(|file| format!("{FOLDER}/{file}"))
+        .collect();
+    let mut found = plan_starts(system, host_state, paths.clone());
+    let in_folder: HashSet<DomuName> = found
+        .iter()
+        .flatten()
+        .map(|start| start.domu.clone())
+        .collect();
+    // Unless each file has a domU of its own, some may be rivals.
+    if in_folder.len() < found.len() {
+        for rivals in host_state.rivals_at(system, &paths) {
+            for planned in &mut found {
+                if planned
+                    .as_ref()
+                    .is_ok_and(|start| rivals.rules_out(&start.path))
+                {
+                    *planned = Err(rivals_error(&rivals));
+                }
+            }
         }
+        refuse_remaining_duplicates(&mut found);
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
-    for path in other_boot_configs(system, host_state, &path_by_domu) {
-        let planned = plan_start(system, host_state, &path);
-        configs.push((path, planned));
+    for config in other_boot_configs(system, host_state, &in_folder) {
+        let planned = plan_start_of_found(system, host_state, &config);
+        configs.push((config.path, planned));
     }
     Ok(configs)
 }
 
-/// The paths of the configs outside the folder that start at boot: those of domUs that were taken
+/// Lets a domU wait that still has two configs, because one could not be read for the choice.
+fn refuse_remaining_duplicates(found: &mut [Result<PlannedStart, ConfigError>]) {
+    let domus: Vec<DomuName> = found
+        .iter()
+        .flatten()
+        .map(|start| start.domu.clone())
+        .collect();
+    for planned in found {
+        if let Ok(start) = planned
+            && domus.iter().filter(|domu| **domu == start.domu).count() > 1
+        {
+            *planned = Err(read_error(format!("{} has several configs", start.domu)));
+        }
+    }
+}
+
+/// The configs outside the folder that start at boot: those of domUs that were taken
 /// over, are visiting, or have their new home here. They are in the order in which their homes
 /// would start them.
 fn other_boot_configs(
     system: &dyn System,
     host_state: &HostState,
-    in_folder: &HashMap<DomuName, String>,
-) -> Vec<String> {
+    in_folder: &HashSet<DomuName>,
+) -> Vec<ConfigSnapshot> {
     let lists = host_state.received_lists(system);
     let mut domus: BTreeSet<&DomuName> = host_state.takeovers_in_force(system).keys().collect();
     // A domU in a peer's list is visiting if it is in the state file here, and has its new home
@@ -71,7 +101,7 @@ fn other_boot_configs(
     }
     let mut found = Vec::new();
     for domu in domus {
-        if in_folder.contains_key(domu) {
+        if in_folder.contains(domu) {
             continue;
         }
         let (Some(config), _disks) = host_state.find_config(system, domu) else {
@@ -87,11 +117,11 @@ fn other_boot_configs(
             // The order goes by the name of the config file in the peers' lists. A domU that is in
             // none of them is sorted by its own name.
             let name_if_unlisted = domu.as_str();
-            found.push((start_order(lists, domu, name_if_unlisted), config.path));
+            found.push((start_order(lists, domu, name_if_unlisted), config));
         }
     }
-    found.sort();
-    found.into_iter().map(|(_, path)| path).collect()
+    found.sort_by(|(one, first), (other, second)| (one, &first.path).cmp(&(other, &second.path)));
+    found.into_iter().map(|(_, config)| config).collect()
 }
 
 /// The names of the config files in the folder.

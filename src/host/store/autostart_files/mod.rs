@@ -12,7 +12,7 @@ pub(crate) use boot_configs::{NamedConfig, config_file_names, configs, ignored_f
 pub(crate) use boot_state_file::{
     boot_state, boot_state_for_update, forget_decision_if, save_boot_state, try_boot_state,
 };
-pub(crate) use planned_start::{PlannedStart, copy_config, plan_start};
+pub(crate) use planned_start::{PlannedStart, copy_config, plan_start, plan_start_of_found};
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::domu_config;

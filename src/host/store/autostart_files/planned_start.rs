@@ -3,11 +3,13 @@
 
 use super::FOLDER;
 use crate::core::domu_config::DomuConfig;
-use crate::core::file_error::quoted;
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
+use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::xen::Toolstack;
+use crate::host::observe::config_search::domu_of_config;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -46,6 +48,26 @@ pub(crate) fn plan_start(
     plan_starts(system, host_state, vec![path.to_string()]).remove(0)
 }
 
+/// Like [`plan_start`], for the config that the search has found for a domU.
+pub(crate) fn plan_start_of_found(
+    system: &dyn System,
+    host_state: &HostState,
+    config: &ConfigSnapshot,
+) -> Result<PlannedStart, ConfigError> {
+    match &config.rivals {
+        Some(rivals) if rivals.chosen.is_none() => Err(rivals_error(rivals)),
+        _ => plan_start(system, host_state, &config.path),
+    }
+}
+
+/// The error for a rival that does not count.
+pub(super) fn rivals_error(rivals: &RivalConfigs) -> ConfigError {
+    ConfigError::Refused(vec![match &rivals.chosen {
+        Some(chosen) => format!("{} is defined by {chosen} already", rivals.domu),
+        None => rivals.describe().english(),
+    }])
+}
+
 /// Reads and checks several configs. The results are in the order of the paths.
 pub(super) fn plan_starts(
     system: &dyn System,
@@ -79,7 +101,7 @@ pub(super) fn plan_starts(
 }
 
 /// The error for a config that could not be checked. Unlike a refused one, it may be correct.
-fn read_error(why: impl Into<String>) -> ConfigError {
+pub(super) fn read_error(why: impl Into<String>) -> ConfigError {
     ConfigError::ReadError(XenError::Unclear(why.into()))
 }
 
@@ -90,14 +112,7 @@ fn check_config(
     ConfigText { path, bytes }: ConfigText,
     config: DomuConfig,
 ) -> Result<PlannedStart, ConfigError> {
-    let domu = config.name.parse::<DomuName>().map_err(|bad| {
-        let name = quoted(&config.name);
-        let why = format!(
-            "{path}: the domU's name {name} cannot be used: {}",
-            bad.why.english()
-        );
-        ConfigError::Refused(vec![why])
-    })?;
+    let domu = domu_of_config(&path, &config).map_err(|why| ConfigError::Refused(vec![why]))?;
     if let Some(why) = host_state.drbd.conf_read_error() {
         return Err(read_error(why));
     }

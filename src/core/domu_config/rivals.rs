@@ -1,0 +1,166 @@
+//! Chooses between *rivals*: the files of one folder that define the same domU.
+//!
+//! A cloned config may still have the name of its original, and a backup may lie beside the edited
+//! file. Their order in the alphabet says nothing of which one is meant, and the wrong one would
+//! start the guest on another disk. So the disks that the domU last ran on decide.
+
+use super::BOOT_FOLDER;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName, join};
+use crate::core::storage::volumes::{SharedVolume, first_not_in, written_shared_volumes};
+use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// One of the files that define a domU, or are meant to.
+#[derive(Debug)]
+pub(crate) struct RivalFile {
+    pub path: String,
+    pub digest: String,
+    /// The file's name is that of the domU, as `web.cfg` or `10-web.cfg`.
+    pub is_named_after_domu: bool,
+    /// `None`: the file has an error.
+    pub disks: Option<Vec<DiskSnapshot>>,
+}
+
+/// The DRBD disks that a domU runs on, or ran on.
+#[derive(Debug)]
+pub(crate) struct UsedDisks {
+    pub resources: BTreeSet<ResourceName>,
+    pub volumes: Vec<SharedVolume>,
+}
+
+/// The rivals for one domU, and which of them counts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RivalConfigs {
+    pub domu: DomuName,
+    pub paths: Vec<String>,
+    /// `None`: nothing shows which one is right, so the domU starts from none.
+    pub chosen: Option<String>,
+    /// All have the same text, as a file and a link to it do.
+    pub are_equal: bool,
+}
+
+impl UsedDisks {
+    pub(crate) fn of(disks: &[DiskSnapshot]) -> UsedDisks {
+        UsedDisks {
+            resources: all_resources_of(disks).into_iter().cloned().collect(),
+            volumes: written_shared_volumes(disks),
+        }
+    }
+
+    fn is_same_as(&self, other: &UsedDisks) -> bool {
+        self.resources == other.resources
+            && first_not_in(&self.volumes, &other.volumes).is_none()
+            && first_not_in(&other.volumes, &self.volumes).is_none()
+    }
+}
+
+impl RivalFile {
+    /// Whether the file has the disks of all records. Without a record, nothing shows that.
+    fn has_disks_of(&self, records: &[UsedDisks]) -> bool {
+        let Some(own) = self.disks.as_deref().map(UsedDisks::of) else {
+            return false;
+        };
+        !records.is_empty() && records.iter().all(|record| record.is_same_as(&own))
+    }
+
+    /// What the domU would write to. `None`: the file has an error.
+    fn written_disks(&self) -> Option<BTreeSet<&str>> {
+        let disks = self.disks.as_ref()?.iter();
+        let written = disks.filter(|disk| disk.is_writable_disk());
+        Some(written.map(resource_or_target).collect())
+    }
+}
+
+fn resource_or_target(disk: &DiskSnapshot) -> &str {
+    disk.resource
+        .as_ref()
+        .map_or(&disk.target, ResourceName::as_str)
+}
+
+impl RivalConfigs {
+    /// Chooses among `files`. `last_used` has each record of the disks that the domU last ran on.
+    /// `None`: there are no rivals.
+    pub(crate) fn choose(
+        domu: &DomuName,
+        mut files: Vec<RivalFile>,
+        last_used: &[UsedDisks],
+    ) -> Option<RivalConfigs> {
+        // A faulty file may be the right one after a bad edit, unless another has the domU's name
+        // and it has not.
+        if files
+            .iter()
+            .any(|file| file.is_named_after_domu && file.disks.is_some())
+        {
+            files.retain(|file| file.is_named_after_domu || file.disks.is_some());
+        }
+        if files.len() < 2 {
+            return None;
+        }
+        // The domU's own file for the boot is in the middle of an edit. No other may stand in.
+        let is_own_file_faulty = files.iter().any(|file| {
+            file.is_named_after_domu && file.disks.is_none() && file.path.starts_with(BOOT_FOLDER)
+        });
+        let chosen =
+            choose_by_name(&with_right_disks(&files, last_used)).filter(|_| !is_own_file_faulty);
+        Some(RivalConfigs {
+            domu: domu.clone(),
+            paths: files.iter().map(|file| file.path.clone()).collect(),
+            chosen: chosen.map(|file| file.path.clone()),
+            are_equal: files.iter().all(|file| file.digest == files[0].digest),
+        })
+    }
+
+    /// Whether this is one of the rivals, and does not count.
+    pub(crate) fn rules_out(&self, path: &str) -> bool {
+        self.paths.iter().any(|rival| rival == path) && self.chosen.as_deref() != Some(path)
+    }
+
+    /// Names the files, and says which one counts.
+    pub(crate) fn describe(&self) -> Message {
+        let (domu, paths) = (&self.domu, join(&self.paths, ", "));
+        match &self.chosen {
+            Some(chosen) => msg!(
+                "{} has several configs ({}), and starts from {}; remove or correct the others",
+                domu,
+                paths,
+                chosen
+            ),
+            None => msg!(
+                "{} has several configs ({}), and starts from none until only the right one is left",
+                domu,
+                paths
+            ),
+        }
+    }
+}
+
+/// The files that cannot start the domU on the wrong disks: those with the disks that it last ran
+/// on, or else all, if they agree in their disks.
+fn with_right_disks<'a>(files: &'a [RivalFile], last_used: &[UsedDisks]) -> Vec<&'a RivalFile> {
+    let matching: Vec<_> = files
+        .iter()
+        .filter(|file| file.has_disks_of(last_used))
+        .collect();
+    let first = files[0].written_disks();
+    let all_agree = first.is_some() && files.iter().all(|file| file.written_disks() == first);
+    if matching.is_empty() && all_agree {
+        return files.iter().collect();
+    }
+    matching
+}
+
+/// Of files with the same disks, the one that has the domU's name. The order decides only between
+/// files with the same text.
+fn choose_by_name<'a>(files: &[&'a RivalFile]) -> Option<&'a RivalFile> {
+    let mut best = files.to_vec();
+    if best.iter().any(|file| file.is_named_after_domu) {
+        best.retain(|file| file.is_named_after_domu);
+    }
+    let first = *best.first()?;
+    best.iter()
+        .all(|file| file.digest == first.digest)
+        .then_some(first)
+}

@@ -1,0 +1,96 @@
+//! Names the config files of this host that no start would use, for `status` and `check`.
+
+use super::folder_of;
+use super::parsed_file::ParsedFile;
+use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::inventory::HostProblem;
+use crate::core::names::DomuName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::observe::inspect::HostState;
+use crate::msg;
+use crate::system::System;
+
+impl HostState {
+    /// A problem for each wanted domU that several files define in different ways.
+    pub(crate) fn rival_config_problems(
+        &self,
+        system: &dyn System,
+        is_wanted: impl Fn(&DomuName) -> bool,
+    ) -> Vec<HostProblem> {
+        let all = self.config_index(system).rivals.iter();
+        all.filter(|rivals| !rivals.are_equal && is_wanted(&rivals.domu))
+            .map(|rivals| HostProblem::new(rivals.describe(), None))
+            .collect()
+    }
+
+    /// A problem for each config with an error. Those at the `reported` paths are left out, and so
+    /// are those whose error one of the `snapshots` has.
+    pub(crate) fn faulty_config_problems(
+        &self,
+        system: &dyn System,
+        snapshots: &[DomuSnapshot],
+        reported: &[String],
+    ) -> Vec<HostProblem> {
+        let is_reported = |path: &str| {
+            let mut configs = snapshots
+                .iter()
+                .filter_map(|snapshot| snapshot.config.found());
+            reported.iter().any(|other| other == path)
+                || configs.any(|config| config.path == path && config.rivals.is_none())
+        };
+        let mut problems = Vec::new();
+        for file in &self.config_index(system).faulty {
+            if let Err(why) = file.definition()
+                && !is_reported(file.path())
+                && self.may_be_on_drbd(system, file)
+            {
+                let what = msg!("cannot read {}: {}", file.path(), why);
+                problems.push(HostProblem::new(what, None));
+            }
+        }
+        problems
+    }
+
+    /// The path and the error of each config outside the boot folder that leaves its domU without
+    /// one that counts.
+    pub(crate) fn unusable_configs_outside_boot(
+        &self,
+        system: &dyn System,
+    ) -> Vec<(String, String)> {
+        let index = self.config_index(system);
+        let mut found = Vec::new();
+        for file in &index.faulty {
+            if let Err(why) = file.definition()
+                && self.may_be_on_drbd(system, file)
+                && !index.configs.iter().any(|config| file.is_for(&config.domu))
+            {
+                found.push((file.path().to_string(), why));
+            }
+        }
+        for rivals in index.rivals.iter().filter(|rivals| rivals.chosen.is_none()) {
+            found.push((rivals.paths[0].clone(), rivals.describe().english()));
+        }
+        found.retain(|(path, _)| folder_of(path) != BOOT_FOLDER);
+        found
+    }
+
+    /// Whether a faulty file may be the config of a domU on DRBD. `/etc/xen` also has files such as
+    /// `xl.conf`, and the configs of other guests.
+    fn may_be_on_drbd(&self, system: &dyn System, file: &ParsedFile) -> bool {
+        let names_drbd = String::from_utf8_lossy(&file.text.bytes).contains("drbd");
+        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
+        let in_state_file = self
+            .status_file
+            .state_entries
+            .iter()
+            .map(|entry| &entry.domu);
+        let lists = self.received_lists(system).values();
+        let listed = lists.flat_map(|list| list.current_records().map(|(domu, _)| domu));
+        folder_of(file.path()) == BOOT_FOLDER
+            || (names_drbd && file.stated_name().is_some())
+            || in_table
+                .chain(in_state_file)
+                .chain(listed)
+                .any(|domu| file.is_for(domu))
+    }
+}
