@@ -4,8 +4,8 @@ use crate::core::advice::{self, Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::{Message, ToMessage};
 
-/// How a command has ended. A command with several steps may combine their results with `max`,
-/// which gives the highest code.
+/// How a command has ended. A command with several steps combines their results with
+/// [`Exit::combined_with`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     /// Done, or nothing to do.
@@ -27,6 +27,15 @@ pub enum Exit {
 impl Exit {
     pub fn code(self) -> i32 {
         self as i32
+    }
+
+    /// The code of two steps together. That is the higher one, unless it would promise that nothing
+    /// was changed although the other step has failed.
+    pub fn combined_with(self, other: Exit) -> Exit {
+        match (self.min(other), self.max(other)) {
+            (Exit::Failed, Exit::Refused | Exit::Unreachable) => Exit::Failed,
+            (_, higher) => higher,
+        }
     }
 
     /// Converts the exit code of a peer. An unknown one counts as a failure.

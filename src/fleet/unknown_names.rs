@@ -5,7 +5,7 @@ use super::elsewhere::{other_host_of_domu, redirect_to_right_host};
 use super::local::known_domus;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
+use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
@@ -151,6 +151,16 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
     if has_host(&known, host) {
         return Ok(());
+    }
+    // drbd.conf may have the name, if only it could be read.
+    let here = &fleet.here;
+    if here.configured.is_empty() && !here.read_errors.is_empty() {
+        let why = here.read_errors.join("; ");
+        return Err(failed(msg!(
+            "cannot tell what is on {}: {}\nNo changes made.",
+            host,
+            why
+        )));
     }
     let text = match most_similar(host.as_str(), &known) {
         Some(similar) => msg!("host '{}' not found. Did you mean {}?", host, similar),

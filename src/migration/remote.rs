@@ -41,6 +41,6 @@ pub(crate) fn run_on(
             let text = msg!("{} has an older xen-migrate.", host);
             Err(Failure::new(Exit::Refused, text).with_advice(by_hand.on(host)))
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error.into_failure_of_change()),
     }
 }

@@ -84,9 +84,9 @@ pub(crate) fn repair_generations(
         }
         let mismatches = domu.mismatches();
         if mismatches.iter().any(ReplicaMismatch::generations_differ) {
-            exit = exit.max(repair(context, us, &domu.name, RepairScope::Generations));
+            exit = exit.combined_with(repair(context, us, &domu.name, RepairScope::Generations));
         } else {
-            exit = exit.max(report_uncompared(context, &domu));
+            exit = exit.combined_with(report_uncompared(context, &domu));
         }
     }
     exit
@@ -152,7 +152,7 @@ fn try_repair(
             // A resync may have rewritten what shows that a dead host has not been back.
             renew_absence_proofs(context.system, &here);
             let exit = report_uncompared(context, &on_all_hosts);
-            return Ok(exit.max(report_mismatches(context, &here, &mismatches)));
+            return Ok(exit.combined_with(report_mismatches(context, &here, &mismatches)));
         };
         let resync = Resync::of(mismatch);
         resync.begin(&mut session).map_err(|why| {

@@ -19,6 +19,8 @@ pub struct PeerError {
     /// The text of ssh or of the peer.
     pub detail: Message,
     pub advice: Option<Advice>,
+    /// An earlier attempt has lost its connection, so the request may have been done all the same.
+    pub(super) follows_lost_attempt: bool,
 }
 
 /// How a request has failed.
@@ -85,6 +87,14 @@ impl PeerError {
         matches!(self.fault, PeerFault::Unreachable(failure) if failure.is_silence())
     }
 
+    /// Whether the request has not left this host, for lack of an address or a network.
+    pub(crate) fn was_not_sent(&self) -> bool {
+        matches!(
+            self.fault,
+            PeerFault::Unreachable(SshFailure::NoSuchHost | SshFailure::NoNetwork)
+        )
+    }
+
     /// Whether the peer's sshd does not let the key in.
     pub(crate) fn is_key_denied(&self) -> bool {
         self.fault == PeerFault::Unreachable(SshFailure::NotAuthorised)
@@ -108,6 +118,19 @@ impl PeerError {
     /// Whether the request has certainly changed nothing on the peer.
     pub(crate) fn has_changed_nothing(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
+            && !self.follows_lost_attempt
+    }
+
+    /// The failure of a request that changes something. Its exit code promises that nothing was
+    /// changed only if that is certain.
+    pub(crate) fn into_failure_of_change(self) -> Failure {
+        let is_unknown = !self.has_changed_nothing() && self.fault != PeerFault::Failed;
+        let mut failure = Failure::from(self);
+        if is_unknown {
+            failure.exit = Exit::Failed;
+            failure.append_text(msg!("\nIt may have done what it was asked."));
+        }
+        failure
     }
 
     /// Whether the peer has an older version, which does not know the request.
@@ -123,8 +146,8 @@ impl From<PeerError> for Failure {
             PeerFault::Failed => Exit::Failed,
             PeerFault::Unreachable(_) => Exit::Unreachable,
             // This exit code promises that nothing was changed. After these two faults that is only
-            // certain for a request that just reads. So the caller of any other request has to ask
-            // `has_changed_nothing` before it converts the error.
+            // certain for a request that just reads. The caller of any other request uses
+            // `into_failure_of_change`.
             PeerFault::Invalid | PeerFault::Lost => Exit::Unreachable,
         };
         Failure::of_note(exit, Note::new(error.message(), error.advice))

@@ -45,10 +45,11 @@ impl RemoteHost<'_> {
         let mut output = retry::run_beside(self.system, call, work);
         let mut earlier_loss: Option<PeerError> = None;
         loop {
-            let error = match self.read_answer(output) {
+            let mut error = match self.read_answer(output) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
+            error.follows_lost_attempt = earlier_loss.is_some();
             // A refusal promises that nothing was changed. But an attempt whose connection was lost
             // may have been done, so the caller gets the error of that attempt.
             if error.fault == PeerFault::Refused {
@@ -198,6 +199,7 @@ impl RemoteHost<'_> {
             fault,
             detail: text,
             advice: None,
+            follows_lost_attempt: false,
         }
     }
 }

@@ -36,7 +36,7 @@ pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName, has_host};
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
 use crate::core::status_file::MigrationState;
@@ -111,8 +111,11 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
-        warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
+        if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {
+            warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
+        }
     }
+    warnings.extend(facts.fleet.unasked_host_warnings(&dead_hosts));
     warnings.extend(unasked_tiebreaker_warnings(facts.fleet, here));
     // Another survivor may have writes that this host lacks. Only `failover DOMU` gives them up,
     // with a warning. Any other failover is refused here.

@@ -217,6 +217,22 @@ impl Fleet {
             && self.witness_that_reaches(host).is_none()
     }
 
+    /// A warning for each of these hosts to which no request could even be sent under its name. Its
+    /// silence then does not show that it is down.
+    pub(crate) fn unasked_host_warnings(&self, hosts: &[HostName]) -> Vec<Message> {
+        let mut warnings = Vec::new();
+        for host in hosts {
+            if let Some(no_answer) = self.no_answer(host).filter(|it| it.was_not_sent()) {
+                warnings.push(msg!(
+                    "WARNING: {} could not even be asked, and may be running: {}",
+                    host,
+                    no_answer.in_one_line()
+                ));
+            }
+        }
+        warnings
+    }
+
     /// The other hosts that have answered, by the names under which they were reached.
     pub fn witnesses(&self) -> Vec<&HostName> {
         // The first inventory is that of this host.
@@ -282,6 +298,14 @@ impl NoAnswer {
         matches!(
             self.kind,
             NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork | NoAnswerKind::NoAddress
+        )
+    }
+
+    /// Whether the request has not left this host, for lack of an address or a network.
+    pub(crate) fn was_not_sent(&self) -> bool {
+        matches!(
+            self.kind,
+            NoAnswerKind::NoNetwork | NoAnswerKind::NoAddress | NoAnswerKind::Mistyped
         )
     }
 

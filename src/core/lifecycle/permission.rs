@@ -112,14 +112,26 @@ fn is_gone(here: &DomuSnapshot) -> bool {
 /// this host does not know the resources.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
-    if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
+    // After a read error, the resources may only seem to be unknown.
+    let is_first = here.all_replicas().next().is_none() && here.read_errors.is_empty();
+    if is_first || links.any(|link| link.may_lead_to(peer)) {
         Ok(())
     } else {
         Err(denied(here, peer))
     }
 }
 
+/// The refusal of a request. What could not be read may be all that speaks against it.
 fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
+    if !here.read_errors.is_empty() {
+        let why = here.read_errors.join("; ");
+        return msg!(
+            "cannot tell whether {} is a domU of {}: {}",
+            here.domu,
+            peer,
+            why
+        );
+    }
     msg!("permission denied: {} is not a domU of {}", here.domu, peer)
 }
 

@@ -30,7 +30,13 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let home = entry.home.as_ref().unwrap_or(&entry.host);
     let mut answers = facts.answers.snapshots.iter();
     let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
-        return Some(Decision::wait(msg!("its home {} does not answer", home)));
+        let mut not_sent = facts.answers.not_sent_to.iter();
+        return Some(Decision::wait(
+            match not_sent.find(|(host, _)| host.same_host(home)) {
+                Some((_, why)) => msg!("its home {} cannot be asked: {}", home, why),
+                None => msg!("its home {} does not answer", home),
+            },
+        ));
     };
     let why = if !home_confirms_visit(facts, at_home) {
         msg!("its home {} does not have it as visiting here", home)

@@ -55,6 +55,9 @@ pub(super) fn print_findings(
     print_stopped_on_purpose(context, args, &selection.orphans);
     print_skipped(context, args, &fleet.here.host, &selection.orphans);
     warn_of_domus_that_may_lose_writes(context, &selection.declaration);
+    for warning in fleet.unasked_host_warnings(all_dead) {
+        context.err(warning);
+    }
     let doubts = witness_doubts(fleet, all_dead).into_iter();
     for doubt in unique(doubts.map(|(_, doubt)| doubt)) {
         context.warn(doubt);

@@ -97,6 +97,9 @@ pub(crate) fn declare_dead_for_running_domu(
         if !fleet.may_be_dead(&dead) {
             continue;
         }
+        for warning in fleet.unasked_host_warnings(slice::from_ref(&dead)) {
+            context.err(warning);
+        }
         // This is the declaration that `failover ALL` would make for just these domUs. They run
         // already, so none is an orphan.
         let domus = named_and_running_domus(context, &fleet, domu);
@@ -104,8 +107,7 @@ pub(crate) fn declare_dead_for_running_domu(
         let declaration =
             Declaration::for_failover_all(&fleet, vec![dead], &domus, &Orphans::default());
         let us = &fleet.here.host;
-        // `Done` is the least exit code, so `max` keeps a failure.
-        exit = exit.max(declare_if_confirmed(context, args, us, &declaration));
+        exit = exit.combined_with(declare_if_confirmed(context, args, us, &declaration));
     }
     Ok(exit)
 }
@@ -139,5 +141,5 @@ fn declare_and_repair(
     }
     // Survivors whose replicas are in different data generations are resynced.
     let disks = [&declaration.disks[..], &declaration.possibly_stale_disks].concat();
-    exit.max(replicas::repair_generations(context, us, &disks))
+    exit.combined_with(replicas::repair_generations(context, us, &disks))
 }

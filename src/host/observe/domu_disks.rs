@@ -212,8 +212,11 @@ impl HostState {
             match domu_config::find_unusable_resource(drbd_use, &self.drbd.conf.unusable_resources)
             {
                 Some(unusable) => unusable.to_string(),
-                // No resource has a section for this host, perhaps because it was renamed.
-                None if self.drbd.conf.resources.is_empty() => "host not in drbd.conf".to_string(),
+                // drbd.conf is unreadable, or has no section for this host, as after a rename.
+                None if self.drbd.conf.resources.is_empty() => self
+                    .drbd
+                    .conf_read_error()
+                    .unwrap_or_else(|| "host not in drbd.conf".to_string()),
                 None => why,
             }
         })

@@ -35,6 +35,8 @@ pub(crate) struct FailedPlacementWrite {
     pub host: HostName,
     pub write: PlacementWrite,
     pub error: SaveError,
+    /// An earlier write of the same change has been made, or may have been.
+    follows_a_change: bool,
 }
 
 /// Why a write has failed.
@@ -56,7 +58,8 @@ impl From<Box<FailedPlacementWrite>> for Failure {
     fn from(failed_write: Box<FailedPlacementWrite>) -> Failure {
         match failed_write.error {
             SaveError::Here(why) => failed(why),
-            SaveError::OnPeer(error) => error.into(),
+            SaveError::OnPeer(error) if failed_write.follows_a_change => failed(error),
+            SaveError::OnPeer(error) => error.into_failure_of_change(),
         }
     }
 }
@@ -78,6 +81,7 @@ pub(crate) fn save(
     change: &PlacementChange,
 ) -> Result<Vec<FailedPlacementWrite>, Box<FailedPlacementWrite>> {
     let mut failed_writes = Vec::new();
+    let mut may_have_changed = false;
     for host_write in &change.writes {
         // `us` and the host of a write for this one come from the same name, so `==` is enough.
         let saved = if host_write.host == change.us {
@@ -85,11 +89,15 @@ pub(crate) fn save(
         } else {
             save_on_peer(system, change, host_write).map_err(SaveError::OnPeer)
         };
+        let follows_a_change = may_have_changed;
+        may_have_changed |=
+            !matches!(&saved, Err(SaveError::OnPeer(error)) if error.has_changed_nothing());
         let Err(error) = saved else { continue };
         let failed_write = FailedPlacementWrite {
             host: host_write.host.clone(),
             write: host_write.write.clone(),
             error,
+            follows_a_change,
         };
         if host_write.is_required {
             return Err(Box::new(failed_write));

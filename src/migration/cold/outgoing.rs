@@ -25,7 +25,7 @@ use crate::host::store::shutdown_list;
 use crate::migration::send::inspect;
 use crate::migration::session::Session;
 use crate::migration::{checks, cold_steps, events, fail_if_move_cancelled};
-use crate::peer::{PeerFault, RemoteHost};
+use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::standby;
 
 /// Moves the domU to the target. `source` and `target` are the snapshots from before the move.
@@ -85,7 +85,8 @@ fn copy_config(
     let (context, to) = (session.context, &migration.to);
     // `send_to` adds the copy to the snapshot that it is given. A clone will do for that, because
     // the target is inspected again.
-    standby::configs::send_to(context.system, source, &mut target.clone(), to)?;
+    standby::configs::send_to(context.system, source, &mut target.clone(), to)
+        .map_err(PeerError::into_failure_of_change)?;
 
     let (source, inspected_target) = inspect(session, Transfer::Cold)?;
     // `None`: there is no migration key with which to inspect the target.

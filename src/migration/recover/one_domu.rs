@@ -74,7 +74,7 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
         RecoveryScope::Everything => RepairScope::Everything,
     };
     let repair_exit = replicas::repair(context, &us, &domu, repair_scope);
-    Ok(exit.max(repair_exit))
+    Ok(exit.combined_with(repair_exit))
 }
 
 /// Finds the peer, and settles the migration with it. Apart from errors, such as the refusal if

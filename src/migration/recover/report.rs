@@ -138,7 +138,7 @@ pub(super) fn report_uninspected_peer(
         _ => Exit::Undecided,
     };
     let disconnected = split_brain::standalone_problems(here, None);
-    exit.max(report_disconnected(context, us, &disconnected))
+    exit.combined_with(report_disconnected(context, us, &disconnected))
 }
 
 /// Reports that the domU has migrated to the peer, and does not run there any more.
@@ -149,14 +149,14 @@ pub(super) fn report_not_running_on_peer(
 ) -> Exit {
     context.err(reverse::not_running_failure(here, there).text());
     let disconnected = split_brain::standalone_problems(here, Some(there));
-    report_disconnected(context, &here.host, &disconnected);
+    let exit_of_replicas = report_disconnected(context, &here.host, &disconnected);
     // A paused domU is no failure: it may have been paused on purpose.
     let is_paused = there
         .domains
         .iter()
         .any(|snapshot| snapshot.domain.state.paused);
     if is_paused {
-        Exit::Done
+        exit_of_replicas
     } else {
         Exit::Undecided
     }

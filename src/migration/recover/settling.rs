@@ -181,18 +181,17 @@ impl MigrationRecovery<'_, '_> {
 
         // `Stayed` has a text if the domain is here but does not run, as when it is paused.
         let runs_here = matches!(self.settlement().outcome, Outcome::Stayed(None));
-        let mut exit = self.report_outcome(runs_here);
+        let exit = self.report_outcome(runs_here);
         self.end_wait_of_target()?;
         if runs_here {
             // Warn if there is no `xl` process that would restart the domU when the guest reboots.
             let context = self.session.context;
             session::warn_if_xl_monitor_lost(context, &self.session.inspect_here()?);
         }
-        if let Some(report_exit) = self.report_other_disconnections() {
-            // The higher exit code wins, and success is the lowest.
-            exit = exit.max(report_exit);
-        }
-        Ok(self.unreachable_if_only_silence(exit))
+        let exit_of_others = self.report_other_disconnections().unwrap_or(Exit::Done);
+        Ok(self
+            .unreachable_if_only_silence(exit)
+            .combined_with(exit_of_others))
     }
 
     /// Prints where the domU is and what is left to do, and returns the exit code for that.

@@ -117,6 +117,7 @@ impl StartInquiry {
             snapshots,
             // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),
+            not_sent_to: self.not_sent_to(&unanswered_hosts),
             unanswered_hosts,
             declared_dead,
             disconnected_for_move: self.disconnected_for_move.clone(),
@@ -135,6 +136,19 @@ impl StartInquiry {
         }
         hosts.retain(|host| !snapshots.iter().any(|there| there.host.same_host(host)));
         hosts
+    }
+
+    /// Those of `hosts` to which no request could be sent, each with the reason.
+    fn not_sent_to(&self, hosts: &[HostName]) -> Vec<(HostName, Message)> {
+        let mut found = Vec::new();
+        for host in hosts {
+            if let PeerState::Silent(error) = self.peers.state(host)
+                && error.was_not_sent()
+            {
+                found.push((host.clone(), error.detail.clone()));
+            }
+        }
+        found
     }
 
     /// Asks `hosts` about these domUs, saves their marks here, and returns their snapshots. The

@@ -5,6 +5,7 @@ use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::lock_holder::LockHolder;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomuSnapshot;
@@ -77,6 +78,8 @@ pub struct PeerAnswers {
     pub first_snapshots: Vec<DomuSnapshot>,
     /// The hosts that were asked and have not answered.
     pub unanswered_hosts: Vec<HostName>,
+    /// Those of them to which no request could even be sent, each with the reason.
+    pub not_sent_to: Vec<(HostName, Message)>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.
     pub declared_dead: Vec<DeadHost>,
