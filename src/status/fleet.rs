@@ -10,8 +10,9 @@ use crate::core::diagnostic::Severity;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location};
 use crate::core::names::DomuName;
-use crate::fleet::ask_all;
+use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::To;
 use std::collections::HashSet;
@@ -37,8 +38,11 @@ pub(super) fn run(
     } else {
         let lines: Vec<_> = domus.iter().map(StatusLine::of).collect();
         table::begin_screen(context, args);
-        table::print(context, args, &lines);
-        table::print_unmanaged_domains(context, args, &fleet.inventories(), &domus);
+        // If only unknown domUs were named, an empty table would say that there are none at all.
+        if named.is_empty() || !domus.is_empty() {
+            table::print(context, args, &lines);
+            table::print_unmanaged_domains(context, args, &fleet.inventories(), &domus);
+        }
         for inventory in fleet.inventories() {
             table::print_maintenance(context, inventory);
             super::dead_hosts::print(context, inventory, &fleet.here.host);
@@ -53,8 +57,8 @@ pub(super) fn run(
         Exit::Undecided
     } else if !fleet.have_all_answered() {
         Exit::Unreachable
-    } else if !named.iter().all(is_known) {
-        Exit::Usage
+    } else if let Some(unknown) = named.iter().find(|name| !is_known(name)) {
+        return Err(domu_not_found(context, &inspect_host(context)?, unknown));
     } else {
         report.exit_code(args)
     })

@@ -8,7 +8,7 @@ use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::advice::{Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::exit::{Exit, Failure};
 use crate::core::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::health::{Finding, Level};
@@ -46,7 +46,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     let mut report = ProblemReport::default();
     let result = super::inspect(context, args, &mut report);
     let mut alerts = status_alerts(&report);
-    alerts.extend(failure_alert(args, result));
+    alerts.extend(result.err().map(alert_of));
     PluginOutput {
         ok_summary: format!("{}, no problems", count_of_domus(report.domus.len())),
         alerts,
@@ -74,20 +74,6 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     }
     alerts.extend(other_outages.into_iter().chain(&report.problems).cloned());
     alerts
-}
-
-/// The alert if `status` itself has failed, or has not found a domU that was named.
-fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic> {
-    match result {
-        Err(failure) => Some(alert_of(failure)),
-        // With `--fleet` this code means that a domU was not found. Without it, it means a fault in
-        // the table, which is among the problems already.
-        Ok(Exit::Usage) if args.fleet => {
-            let what = format!("not all of these were found: {}", args.domus.join(", "));
-            Some(alert_of(Failure::new(Exit::Usage, what)))
-        }
-        Ok(_) => None,
-    }
 }
 
 /// The performance data of `status`.

@@ -28,7 +28,7 @@ use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment};
+use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;
@@ -43,6 +43,8 @@ struct DomuSearch {
     last_host: HostName,
     /// The first host that could not be asked.
     first_failed_host: Option<(HostName, Objection)>,
+    /// What to do if no host of the trail has it.
+    advice_if_gone: Advice,
 }
 
 impl DomuSearch {
@@ -57,7 +59,7 @@ impl DomuSearch {
         } else {
             // All hosts of the trail have answered, and none has it: there is nothing to migrate.
             let what = msg!("no longer on {}", self.last_host);
-            let objection = Objection::new(Check::Host, what, reverse_advice(domu));
+            let objection = Objection::new(Check::Host, what, self.advice_if_gone);
             candidates
                 .skipped
                 .push(domu_blocked_by(domu, us, objection));
@@ -89,6 +91,7 @@ impl BatchRun<'_> {
                         ),
                         last_host: entry.host.clone(),
                         first_failed_host: None,
+                        advice_if_gone: advice_if_gone(&snapshot, entry),
                     });
                 }
                 // The state file says that it is away, and yet it has a domain here.
@@ -217,6 +220,16 @@ fn snapshot_request(host: &HostName, domu: &DomuName) -> (HostName, DomuAndResou
 
 fn where_advice(domu: &DomuName) -> Advice {
     OwnCommand::Where(domu).as_see()
+}
+
+/// The advice for a domU that has left by `entry`, and is not where the state files say. If DRBD
+/// shows that it runs nowhere, there is nothing to fetch, and its home starts it.
+fn advice_if_gone(here: &DomuSnapshot, entry: &StateEntry) -> Advice {
+    if here.seems_stopped_everywhere() && entry.home_for(&here.host).same_host(&here.host) {
+        OwnCommand::Start(&here.domu).as_fix_if(msg!("it should run"))
+    } else {
+        reverse_advice(&here.domu)
+    }
 }
 
 /// The advice to fetch a domU. A person decides, because the table of another host may have the

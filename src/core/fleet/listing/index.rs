@@ -9,6 +9,7 @@ use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::status_file::StateEntry;
+use crate::core::storage::own_resources_of;
 use std::collections::{HashMap, HashSet};
 
 /// Looks up the parts of an inventory by name, so that the time to list the domUs grows only
@@ -75,6 +76,17 @@ impl<'a> InventoryIndex<'a> {
             if domains.contains_key(&config.domu) {
                 users.extend(config.resources.iter().map(|name| (name, &config.domu)));
             }
+        }
+        // The config may have been edited since the start, so the disks of a domain count more.
+        for snapshot in snapshots
+            .clone()
+            .filter(|snapshot| !snapshot.domains.is_empty())
+        {
+            users.extend(
+                own_resources_of(&snapshot.disks)
+                    .into_iter()
+                    .map(|name| (name, &snapshot.domu)),
+            );
         }
         // If the path of a disk does not exist, the host can only guess on which shared resources
         // it may appear. Such a guess does not make a resource count as shared.

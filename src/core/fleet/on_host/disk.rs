@@ -37,8 +37,8 @@ pub struct DiskOnHost<'a> {
     pub guests_while_disconnected: Option<&'a [DomuName]>,
 
     // What only an inventory knows.
-    /// A domU that has a domain here and this resource in its config. That may be another domU than
-    /// the one of this view.
+    /// A domU that has a domain here and uses this resource, or has it in its config. That may be
+    /// another domU than the one of this view.
     pub used_by: Option<&'a DomuName>,
     /// Since when the resync has made no progress, if that is long.
     pub resync_stalled_since: Option<Moment>,
