@@ -24,6 +24,9 @@ pub struct Needs {
     pub boot_files: Vec<String>,
     /// The guest runs on the host's default qemu.
     pub qemu: bool,
+    /// The guest boots from the host's default UEFI firmware.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub uefi: bool,
     /// The guest's CPU pool, if that is not the default one.
     pub pool: Option<String>,
     /// The highest CPU number that a host must have. A pinned vCPU needs the lowest of its CPUs, so

@@ -52,6 +52,9 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
     for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
         report.add(&risk.domu, risk.note(&fleet.here.host));
     }
+    for risk in &rehearsal.restart_risks {
+        report.add(&risk.domu, risk.note.clone());
+    }
     if !rehearsal.accepts_low_memory {
         for shortage in &rehearsal.shortages {
             report.add(&shortage.dying_host, shortage.note());

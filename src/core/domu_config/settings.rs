@@ -8,7 +8,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::HostName;
-use crate::core::xen::open_vswitch_bridge;
+use crate::core::xen::{DEFAULT_BRIDGE, open_vswitch_bridge};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -86,6 +86,23 @@ impl Settings {
             // may choose that script, which the config does not show, so both readings count.
             named.is_none_or(|named| named == bridge || open_vswitch_bridge(named) == bridge)
         })
+    }
+
+    /// The bridge and the MAC address of each card of an `xl` config that has `mac=`.
+    pub(crate) fn cards_with_mac(&self) -> Vec<(String, String)> {
+        let mut cards = Vec::new();
+        for (key, mac) in &self.0 {
+            // Up to Xen 4.4, a card without `mac=` has zeros.
+            if let Some(card) = key.strip_suffix(" mac")
+                && card.starts_with("vif ")
+                && mac != "00:00:00:00:00:00"
+            {
+                let bridge = self.0.get(&format!("{card} bridge"));
+                let bridge = bridge.map_or(DEFAULT_BRIDGE, String::as_str);
+                cards.push((bridge.to_string(), mac.to_ascii_lowercase()));
+            }
+        }
+        cards
     }
 
     /// The keys whose values differ, or that only one of the two has. If a key such as `vif 1`

@@ -34,6 +34,8 @@ pub(crate) enum FailoverObstacle {
     NoAnswer(HostName),
     /// The standby's disks are not up to date, or not connected to the dying host.
     NotReplicated(HostName),
+    /// The standby's disk of this resource has failed, which no resync mends.
+    DiskFailed(HostName, ResourceName),
     /// A shared resource is Secondary on the standby, and a start does not promote it.
     NotPromoted(HostName, ResourceName),
     /// A volume is not active, or a file system is not mounted.
@@ -82,6 +84,7 @@ pub(crate) enum FailoverObstacle {
     /// The standby could not create the domU from the config, for this reason.
     CannotBoot(HostName, Message),
     NoQemu(HostName),
+    NoUefiFirmware(HostName),
     /// The standby lacks the bridge of this name.
     NoBridge(HostName, String),
     /// A bridge of the domU would not reach other machines on the standby.
@@ -111,6 +114,7 @@ impl FailoverObstacle {
             FailoverObstacle::NoStandby
                 | FailoverObstacle::NoAnswer(_)
                 | FailoverObstacle::NotReplicated(_)
+                | FailoverObstacle::DiskFailed(..)
                 | FailoverObstacle::NotPromoted(..)
                 | FailoverObstacle::MarkedAsOff
                 | FailoverObstacle::TakenForStoppedAtHome(_)
@@ -129,6 +133,30 @@ impl FailoverObstacle {
         }
     }
 
+    /// The warning for a domU that has this obstacle on its own host.
+    pub(super) fn note_for_restart(&self) -> Note {
+        let what = msg!("would not start again: {}", self.describe());
+        Note::new(what, self.advice_to_equip_host())
+    }
+
+    /// The advice for what a host lacks to boot the domU, whether it is the standby or not.
+    fn advice_to_equip_host(&self) -> Option<Advice> {
+        Some(match self {
+            FailoverObstacle::CannotBoot(host, _) => Advice::Do(msg!("Correct it on {}.", host)),
+            FailoverObstacle::NoQemu(host) => {
+                Advice::Do(msg!("Install it on {} (Debian: qemu-system-xen).", host))
+            }
+            FailoverObstacle::NoUefiFirmware(host) => {
+                Advice::Do(msg!("Install it on {} (Debian: ovmf).", host))
+            }
+            FailoverObstacle::NoBridge(host, bridge) => {
+                Advice::Do(msg!("Create {} on {}.", bridge, host))
+            }
+            FailoverObstacle::NoUplink(host, lost) => lost.advice().on(host),
+            _ => return None,
+        })
+    }
+
     fn describe(&self) -> Message {
         match self {
             FailoverObstacle::NoStandby => msg!("no other host has its disks"),
@@ -136,6 +164,10 @@ impl FailoverObstacle {
             FailoverObstacle::NotReplicated(host) => {
                 msg!("its disks on {} are not up to date", host)
             }
+            FailoverObstacle::DiskFailed(host, name) => {
+                msg!("the disk of DRBD {} on {} has failed", name, host)
+            }
+            FailoverObstacle::NoUefiFirmware(host) => msg!("{} has no UEFI firmware", host),
             FailoverObstacle::NotPromoted(host, name) => {
                 msg!("DRBD {} is Secondary on {}", name, host)
             }
@@ -225,9 +257,8 @@ impl FailoverRisk {
             FailoverObstacle::IgnoreDisksUnknown { sender: None, .. } => {
                 Advice::Do(msg!("With xm, only a failover by name starts it."))
             }
-            FailoverObstacle::NoQemu(host) => {
-                Advice::Do(msg!("Install it on {} (Debian: qemu-system-xen).", host))
-            }
+            // Whether it is safe to attach a disk depends on the other replicas.
+            FailoverObstacle::DiskFailed(..) => OwnCommand::StatusOfFleet.as_see(),
             FailoverObstacle::TakenForStoppedAtHome(_) => {
                 OwnCommand::Rebalance.as_fix_if(msg!("{} should run at home", self.domu))
             }
@@ -244,12 +275,14 @@ impl FailoverRisk {
                 sender: None,
             } => Advice::Do(msg!("Put its config into /etc/xen on {}.", standby)),
             FailoverObstacle::ConfigLacksResources(host, _)
-            | FailoverObstacle::ConfigVolumeDiffers(host, _)
-            | FailoverObstacle::CannotBoot(host, _) => Advice::Do(msg!("Correct it on {}.", host)),
-            FailoverObstacle::NoBridge(host, bridge) => {
-                Advice::Do(msg!("Create {} on {}.", bridge, host))
+            | FailoverObstacle::ConfigVolumeDiffers(host, _) => {
+                Advice::Do(msg!("Correct it on {}.", host))
             }
-            FailoverObstacle::NoUplink(host, lost) => lost.advice().on(host),
+            FailoverObstacle::CannotBoot(..)
+            | FailoverObstacle::NoQemu(_)
+            | FailoverObstacle::NoUefiFirmware(_)
+            | FailoverObstacle::NoBridge(..)
+            | FailoverObstacle::NoUplink(..) => return self.obstacle.advice_to_equip_host(),
         })
     }
 }

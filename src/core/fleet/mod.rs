@@ -18,6 +18,7 @@
 //! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
+//! | whether a standby's own disk has failed | [`failed_disk_problem`] | `failed_disk.rs` |
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
@@ -39,6 +40,7 @@ mod disk_diagnosis;
 mod disk_in_use;
 mod domu;
 mod drbd_column;
+mod failed_disk;
 mod failover_risk;
 mod hosts;
 pub(crate) mod how_to_start;
@@ -72,6 +74,7 @@ pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::running_twice_warning;
 pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
+pub(crate) use failed_disk::failed_disk_problem;
 pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use location::Location;

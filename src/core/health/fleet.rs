@@ -50,6 +50,9 @@ pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>
         let note = risk.note(&facts.here.host);
         findings.push(Finding::warning(&risk.domu, "failover", note));
     }
+    for risk in &facts.rehearsal.restart_risks {
+        findings.push(Finding::warning(&risk.domu, "restart", risk.note.clone()));
+    }
     for shortage in &facts.rehearsal.shortages {
         let about = Subject::Host(shortage.dying_host.clone());
         findings.push(facts.low_memory_finding(about, "failover", shortage.note()));
@@ -85,6 +88,15 @@ impl Finding {
             .advice()
             .map(|advice| advice.on(host).as_seen_from(this_host));
         Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
+    }
+
+    /// The warning for a failed disk of this host, whose domU is not among the checked ones.
+    pub(crate) fn of_failed_disk(this_host: &HostName, problem: &HostProblem) -> Finding {
+        Finding::warning(
+            this_host,
+            "drbd",
+            Note::new(problem.what.clone(), problem.advice()),
+        )
     }
 
     /// The fault for a domU that needs this host, and so would make `migrate ALL` fail.

@@ -45,6 +45,16 @@ pub struct DomuStartNeeds {
     /// Whether qemu is in one of its usual places. `None`: the domU does not need it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_qemu: Option<bool>,
+    /// Likewise for the UEFI firmware. Releases before 0.5.0 do not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_uefi_firmware: Option<bool>,
+    /// The vendor and model of each PCI device in the config, by its address. `None`: the host has
+    /// a release before 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pci_models: Option<BTreeMap<String, String>>,
+    /// The bridge and the MAC address of each network card that has a fixed one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cards: Vec<(String, String)>,
     /// The domU is meant to stay on its host: it has no disk that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "is_left_out")]

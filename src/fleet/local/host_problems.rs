@@ -45,15 +45,17 @@ impl LocalStatus {
         problems
     }
 
-    /// The problems that are neither in DRBD nor in a line of the table:
+    /// The problems of the host's own disks and files, apart from the lines of the table:
     ///
+    /// * failed disks of domUs that are not listed,
     /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
     /// * domUs in login sessions.
     pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let mut problems = self.config_problems(system);
+        let mut problems = self.failed_disk_problems();
+        problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {

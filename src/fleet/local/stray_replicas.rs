@@ -4,6 +4,8 @@
 use super::LocalStatus;
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, Role};
+use crate::core::fleet::failed_disk_problem;
+use crate::core::inventory::HostProblem;
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::replication::shared::SharedSplitBrain;
@@ -96,6 +98,21 @@ impl LocalStatus {
             }
         }
         found
+    }
+
+    /// The problems of the stray replicas that have lost their disk.
+    pub(super) fn failed_disk_problems(&self) -> Vec<HostProblem> {
+        let problem = |replica: &Replica| {
+            let configured = self
+                .host_state
+                .drbd
+                .configured_resource(&replica.resource)?;
+            failed_disk_problem(replica, configured)
+        };
+        self.stray_replicas()
+            .into_iter()
+            .filter_map(problem)
+            .collect()
     }
 
     /// The hosts to which DRBD is trying to connect a stray replica, each with those resources.

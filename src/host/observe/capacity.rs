@@ -4,6 +4,7 @@
 //! With that, other code can tell whether this host could take over the domUs of a host that dies.
 //! An **obstacle** is a reason why a domU could not start here, however much memory is free.
 
+use crate::core::domu_config::settings::Settings;
 use crate::core::inventory::Inventory;
 use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::message::Message;
@@ -12,9 +13,9 @@ use crate::core::needs::Needs;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
-use crate::host::observe::details;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
+use crate::host::observe::{details, pci};
 use crate::host::store::settings;
 use crate::msg;
 use crate::system::System;
@@ -79,7 +80,8 @@ impl HostState {
             };
         };
         let (disks, needs) = (&requirements.disks, &requirements.needs);
-        let obstacle = why_start_would_fail(system, requirements);
+        let pci_models = pci::models(system, &needs.pci);
+        let obstacle = why_start_would_fail(system, requirements).or(pci_models.clone().err());
         let xen_version = self.info.get().map_or("", |info| &info.xen_version);
         let memory = config
             .settings
@@ -94,6 +96,13 @@ impl HostState {
             ignores_disks: self.entry_ignores_disks(domu),
             // qemu is looked for only if the domU needs it.
             has_qemu: needs.qemu.then(|| details::has_qemu(system)),
+            has_uefi_firmware: needs.uefi.then(|| details::has_uefi_firmware(system)),
+            pci_models: Some(pci_models.unwrap_or_default()),
+            cards: config
+                .settings
+                .iter()
+                .flat_map(Settings::cards_with_mac)
+                .collect(),
             stays_on_its_host: why_unmanaged(disks).is_some(),
         }
     }

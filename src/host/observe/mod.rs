@@ -25,6 +25,7 @@ pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod login_sessions;
 pub(crate) mod lvm;
+mod pci;
 pub(crate) mod placement;
 mod shared_resources;
 mod xendomains;

@@ -1,12 +1,13 @@
 //! The findings that are not about the checked domUs, but about other domUs and about the files of
 //! the hosts. They are looked for only in a check of all domUs.
 
+use super::snapshots::snapshots_in;
 use crate::core::batch::planner::PlanRules;
 use crate::core::diagnostic::Subject;
 use crate::core::drbd::Replica;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Dependent, Fleet};
+use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
 use crate::core::health::{Finding, HostFacts};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::fleet::{self, LocalStatus};
@@ -28,11 +29,30 @@ pub(super) fn findings(
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
     }
+    found.extend(failed_disks(facts, &host_state));
     let managed = fleet::known_domus(context, &host_state);
     let unmanaged = fleet::unmanaged_domains(context.system, &host_state, &managed);
     found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
     found.extend(stray_replicas(context, host_state, checked)?);
     Ok(found)
+}
+
+/// The failed disks here that belong to no checked domU, as on a standby.
+fn failed_disks(facts: &HostFacts<'_>, host_state: &HostState) -> Vec<Finding> {
+    let checked = snapshots_in(facts.here);
+    let mut found = Vec::new();
+    for replica in &host_state.drbd.replicas {
+        let name = &replica.resource;
+        if let Some(configured) = host_state.drbd.configured_resource(name)
+            && let Some(problem) = failed_disk_problem(replica, configured)
+            && checked
+                .iter()
+                .all(|snapshot| snapshot.any_replica(name).is_none())
+        {
+            found.push(Finding::of_failed_disk(&host_state.host, &problem));
+        }
+    }
+    found
 }
 
 /// The problems of replicas whose domUs were not `checked`, as on a host that is only their

@@ -43,6 +43,8 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         files,
         boot_files: boot_files(build),
         qemu: kind == Some("hvm") && !has_stub_domain && own_qemu.is_none(),
+        uefi: build["type.hvm"]["bios"] == "ovmf"
+            && path(&build["type.hvm"]["system_firmware"]).is_none(),
         pool: pool.filter(|name| *name != "Pool-0").map(String::from),
         needed_cpu_number: highest_required_cpu(build),
         pci: items(&config["pcidevs"]).map(pci_address).collect(),

@@ -16,6 +16,7 @@ use crate::core::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::standby::selection::missing_disks;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+use crate::msg;
 
 impl RehearsedGuest<'_, '_> {
     /// Why the domU would not come up from the config on that host, or not with its data.
@@ -27,10 +28,11 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = needs.and_then(|needs| needs.local_disk_refusal.clone()) {
             return Some(self.local_disk_obstacle(host, why));
         }
-        // If qemu is not found where the domU runs either, it is in a place that we do not know.
-        let has_qemu = |host| self.start_needs(host).and_then(|needs| needs.has_qemu);
-        if has_qemu(host) == Some(false) && has_qemu(self.dead) != Some(false) {
-            return Some(FailoverObstacle::NoQemu(host.clone()));
+        let lack = self
+            .missing_program(host)
+            .or_else(|| self.pci_obstacle(host));
+        if lack.is_some() {
+            return lack;
         }
         let missing = self.disks_missing_in_config(host);
         if !missing.is_empty() {
@@ -46,6 +48,57 @@ impl RehearsedGuest<'_, '_> {
             ));
         }
         self.network_obstacle(host, &needs?.bridges)
+    }
+
+    /// Why the domU would not come up again on its own host. A standby is compared with that host
+    /// in more, such as the disks.
+    pub(super) fn restart_obstacle(&self) -> Option<FailoverObstacle> {
+        let host = self.dead;
+        let needs = self.start_needs(host)?;
+        if let Some(why) = needs.obstacle.clone() {
+            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        }
+        self.missing_program(host)
+            .or_else(|| self.network_obstacle(host, &needs.bridges))
+    }
+
+    /// The qemu or the firmware that the domU needs, and that host lacks.
+    fn missing_program(&self, host: &HostName) -> Option<FailoverObstacle> {
+        if self.lacks(host, |needs| needs.has_qemu) {
+            Some(FailoverObstacle::NoQemu(host.clone()))
+        } else if self.lacks(host, |needs| needs.has_uefi_firmware) {
+            Some(FailoverObstacle::NoUefiFirmware(host.clone()))
+        } else {
+            None
+        }
+    }
+
+    /// Whether that host lacks a file that is looked for in its usual places. If it is not found
+    /// where the domU runs, nor on any other host, it is in a place that we do not know.
+    fn lacks(&self, host: &HostName, has: fn(&DomuStartNeeds) -> Option<bool>) -> bool {
+        let has_on = |host: &HostName| self.start_needs(host).and_then(has);
+        let mut all = self.hosts.inventories.iter();
+        let is_in_usual_place =
+            has_on(self.dead) != Some(false) || all.any(|other| has_on(&other.host) == Some(true));
+        has_on(host) == Some(false) && is_in_usual_place
+    }
+
+    /// The obstacle if the config on that host may give the domU another kind of PCI device than it
+    /// has now. The same address may be the standby's own disk controller.
+    fn pci_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
+        let present = self.start_needs(self.dead)?.pci_models.as_ref()?;
+        let (first_address, _) = present.first_key_value()?;
+        let Some(on_standby) = &self.start_needs(host)?.pci_models else {
+            let why = msg!(
+                "an older xen-migrate does not look for PCI device {}",
+                first_address
+            );
+            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        };
+        let mut devices = on_standby.iter();
+        let (address, _) = devices.find(|(_, model)| !present.values().any(|own| own == *model))?;
+        let why = msg!("PCI device {} is of another kind", address);
+        Some(FailoverObstacle::CannotBoot(host.clone(), why))
     }
 
     /// The obstacle for a domU that writes to a disk outside DRBD, which the standby refuses for

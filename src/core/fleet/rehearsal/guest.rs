@@ -18,7 +18,7 @@ pub(super) struct RehearsedGuest<'r, 'a> {
     pub hosts: &'r RehearsedHosts<'r>,
     /// The domU as it is now.
     pub domu: &'r Domu<'a>,
-    /// The host that runs it now.
+    /// The host that runs it now. In the rehearsal of a restart, it stays alive.
     pub dead: &'r HostName,
 }
 

@@ -16,6 +16,8 @@
 //! 3. [`memory`] checks that the survivors have room for the guests that would start.
 //! 4. [`disks`] tells whether a guest would hang where it is, if another host died instead.
 //!
+//! [`restart`] asks the same of the host that has the domU now.
+//!
 //! `status --fleet` and `check` use [`Rehearsal::of_fleet`]. The metrics ask no other host, and use
 //! [`Rehearsal::of_standby`].
 
@@ -25,6 +27,7 @@ mod guest;
 mod hosts;
 mod memory;
 mod no_start;
+mod restart;
 
 use super::failover_risk::{FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer};
@@ -35,6 +38,7 @@ use disks::{lost_disk, lost_quorum};
 use guest::{GuestFate, RehearsedGuest};
 use hosts::RehearsedHosts;
 use memory::{RehearsedStart, memory_shortage};
+use restart::RestartRisk;
 use std::collections::{BTreeMap, HashSet};
 
 /// The domUs to rehearse, by the host that runs them.
@@ -47,6 +51,8 @@ pub(crate) struct Rehearsal {
     pub domus_with_host: Vec<(DomuName, HostName)>,
     pub risks: Vec<FailoverRisk>,
     pub shortages: Vec<MemoryShortage>,
+    /// What would go wrong at the next start of a domU on its own host.
+    pub restart_risks: Vec<RestartRisk>,
     /// One of the hosts has the setting `ACCEPT_LOW_MEMORY`, by which the operator accepts the
     /// shortages.
     pub accepts_low_memory: bool,
@@ -58,17 +64,22 @@ impl Rehearsal {
         fleet: &'a Fleet,
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
     ) -> Rehearsal {
+        let mut domus: Vec<&Domu<'_>> = domus.into_iter().collect();
+        // While a domU is moved or started, what the hosts show of it is about to change.
+        domus.retain(|domu| !domu.is_busy() && !domu.is_in_migration());
         let mut guests = GuestsByHost::new();
-        for domu in domus {
-            // While a domU is moved or started, what the hosts show of it is about to change.
-            if let Location::On(host, _) = domu.location
-                && !domu.is_busy()
-                && !domu.is_in_migration()
-            {
+        for &domu in &domus {
+            if let Location::On(host, _) = domu.location {
                 guests.entry(host).or_default().push(domu);
             }
         }
-        Rehearsal::new(fleet, guests)
+        let hosts = RehearsedHosts::new(fleet);
+        let mut restart_risks = restart::failing_starts(&hosts, &domus);
+        restart_risks.extend(restart::shared_macs(&hosts, &domus));
+        Rehearsal {
+            restart_risks,
+            ..Rehearsal::new(&hosts, guests)
+        }
     }
 
     /// Rehearses the failover to this host of those of `domus` that seem to run on another one.
@@ -93,11 +104,10 @@ impl Rehearsal {
                 guests.entry(host).or_default().push(domu);
             }
         }
-        Rehearsal::new(fleet, guests)
+        Rehearsal::new(&RehearsedHosts::new(fleet), guests)
     }
 
-    fn new(fleet: &Fleet, guests: GuestsByHost<'_, '_>) -> Rehearsal {
-        let hosts = RehearsedHosts::new(fleet);
+    fn new(hosts: &RehearsedHosts<'_>, guests: GuestsByHost<'_, '_>) -> Rehearsal {
         let mut capacities = hosts
             .inventories
             .iter()
@@ -108,7 +118,7 @@ impl Rehearsal {
         };
         for (host, mut guests) in guests {
             guests.retain(|domu| !hosts.stays_on_its_host(domu, host));
-            rehearsal.add_death(&hosts, host, &guests);
+            rehearsal.add_death(hosts, host, &guests);
             for domu in guests {
                 rehearsal.add_risks_of_hanging(domu, host);
             }
@@ -196,6 +206,7 @@ impl Rehearsal {
     /// Drops the risks and shortages that concern none of these domUs.
     pub(crate) fn keep_only(&mut self, domus: &[DomuName]) {
         self.risks.retain(|risk| domus.contains(&risk.domu));
+        self.restart_risks.retain(|risk| domus.contains(&risk.domu));
         self.shortages
             .retain(|shortage| shortage.domus.iter().any(|domu| domus.contains(domu)));
     }

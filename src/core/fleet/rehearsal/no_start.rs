@@ -69,8 +69,8 @@ impl RehearsedGuest<'_, '_> {
         let standbys = self.domu.hosts.iter().filter(is_standby);
         let obstacles = standbys.map(|standby| (standby.host, self.obstacle_on_standby(standby)));
         let (_, obstacle) = obstacles.min_by_key(|(host, obstacle)| {
-            // Of a standby's obstacles, only `NotReplicated` and `NotPromoted` follow from another
-            // problem. `false` sorts first.
+            // Of a standby's obstacles, only those of its disks follow from another problem.
+            // `false` sorts first.
             let has_unready_disks = obstacle.follows_from_other_problem();
             (has_unready_disks, *host)
         })?;
@@ -80,6 +80,9 @@ impl RehearsedGuest<'_, '_> {
     /// Why a standby cannot start the domU. Its disks are checked first, and then its config.
     fn obstacle_on_standby(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
         let host = standby.host.clone();
+        if let Some(disk) = standby.disks.iter().find(|disk| disk.has_failed()) {
+            return FailoverObstacle::DiskFailed(host, disk.name().clone());
+        }
         let gets_all_writes = |disk: &DiskOnHost<'_>| {
             let mut to_dead_host = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
             disk.replica.is_up_to_date() && to_dead_host.all(DrbdLink::is_connected)

@@ -38,6 +38,17 @@ const QEMU: [&str; 7] = [
     "/usr/local/libexec/xen/bin/qemu-system-i386",
 ];
 
+/// Where distributions and `make install` put the firmware for `bios = "ovmf"`.
+const UEFI_FIRMWARE: [&str; 7] = [
+    "/usr/share/ovmf/OVMF.fd",
+    "/usr/share/ovmf/OVMF.xen.fd",
+    "/usr/share/qemu/ovmf-x86_64-xen-4m.bin",
+    "/usr/lib/xen/boot/ovmf.bin",
+    "/usr/libexec/xen/boot/ovmf.bin",
+    "/usr/local/lib/xen/boot/ovmf.bin",
+    "/usr/local/libexec/xen/boot/ovmf.bin",
+];
+
 /// How many `xen-cpuid` run at the same time.
 const MAX_PARALLEL_CALLS: usize = 8;
 
@@ -54,6 +65,12 @@ pub(super) fn offers(system: &dyn System) -> Offers {
 /// Whether the qemu that xl starts is installed.
 pub(super) fn has_qemu(system: &dyn System) -> bool {
     QEMU.iter().any(|path| exists(system, path) == Some(true))
+}
+
+pub(super) fn has_uefi_firmware(system: &dyn System) -> bool {
+    UEFI_FIRMWARE
+        .iter()
+        .any(|path| exists(system, path) == Some(true))
 }
 
 /// A short hash of the model and the features of the first processor. It is equal on two hosts with

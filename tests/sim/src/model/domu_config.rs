@@ -47,6 +47,8 @@ pub struct DomuConfig {
     /// `03:00.0`.
     #[serde(default)]
     pub pci: Vec<String>,
+    #[serde(default)]
+    pub bios: Option<String>,
 }
 
 /// An address in Xen's range that is the same for the same text.
@@ -70,6 +72,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         vncpasswd: one("vncpasswd"),
         kernel: one("kernel"),
         pool: one("pool"),
+        bios: one("bios"),
         pinned_to: one("cpus").and_then(|cpu| cpu.parse().ok()),
         pci: values.get("pci").cloned().unwrap_or_default(),
         kind: one("type")

@@ -407,6 +407,9 @@ fn add_settings(json: &mut Value, config: &DomuConfig) {
     if let Some(pool) = &config.pool {
         json["c_info"]["pool_name"] = json!(pool);
     }
+    if let Some(bios) = &config.bios {
+        json["b_info"]["type.hvm"]["bios"] = json!(bios);
+    }
     if !config.pci.is_empty() {
         json["pcidevs"] = config.pci.iter().map(|it| pci_json(it)).collect();
     }

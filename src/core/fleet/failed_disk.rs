@@ -1,0 +1,26 @@
+//! The problem of a host whose own disk has failed, while the domU on it is another host's.
+
+use super::on_host::DiskOnHost;
+use crate::core::advice::Advice;
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::inventory::HostProblem;
+use crate::msg;
+
+/// The problem if the replica has lost its disk. `configured` is its resource in drbd.conf.
+pub(crate) fn failed_disk_problem(
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Option<HostProblem> {
+    let disk = DiskOnHost::new(replica, Some(configured));
+    if !replica.is_up() || !disk.has_failed() {
+        return None;
+    }
+    // Without a good peer, the failed disk may have the only copy of some writes. With several
+    // peers, a new one could join two sides of a split that is not seen from here.
+    let is_safe = matches!(&disk.links[..], [peer] if peer.is_connected() && peer.is_up_to_date());
+    let advice = is_safe.then(|| Advice::replace_disk(disk.name()));
+    Some(HostProblem {
+        resource: Some(disk.name().clone()),
+        ..HostProblem::new(msg!("its disk of DRBD {} has failed", disk.name()), advice)
+    })
+}

@@ -1,0 +1,124 @@
+//! Rehearses a start of each domU on its own host: would it come up after the next boot, and beside
+//! the other domUs?
+
+use super::guest::RehearsedGuest;
+use super::hosts::RehearsedHosts;
+use crate::core::advice::{Advice, Note};
+use crate::core::fleet::failover_risk::FailoverObstacle;
+use crate::core::fleet::location::{Domu, Location};
+use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::inventory::ConfigSummary;
+use crate::core::names::{DomuName, HostName, join};
+use crate::msg;
+use std::collections::BTreeMap;
+
+/// What would go wrong at the next start of a domU, although no host has died.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RestartRisk {
+    pub domu: DomuName,
+    pub note: Note,
+}
+
+/// The domUs that would not start on their own hosts.
+pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+    let mut risks = Vec::new();
+    for domu in domus {
+        let Some(on) = own_host(domu).filter(|on| !is_reported_otherwise(on)) else {
+            continue;
+        };
+        let guest = RehearsedGuest {
+            hosts,
+            domu,
+            dead: on.host,
+        };
+        if guest.config(on.host).is_none() {
+            risks.extend(config_with_other_name(hosts, domu, on));
+        } else if !hosts.stays_on_its_host(domu, on.host)
+            && let Some(obstacle) = guest.restart_obstacle()
+        {
+            risks.push(RestartRisk {
+                domu: domu.name.clone(),
+                note: obstacle.note_for_restart(),
+            });
+        }
+    }
+    risks
+}
+
+/// The risk for a running domU without a config, if the config with its disk has got another name.
+/// That file would start at boot in its place.
+fn config_with_other_name(
+    hosts: &RehearsedHosts<'_>,
+    domu: &Domu<'_>,
+    on: &DomuOnHost<'_>,
+) -> Option<RestartRisk> {
+    on.running_domain()?;
+    let has_its_disk = |config: &&ConfigSummary| {
+        on.exclusive_disks()
+            .any(|disk| disk.is_primary() && config.resources.contains(disk.name()))
+    };
+    let config = hosts
+        .inventory(on.host)?
+        .configs
+        .iter()
+        .find(has_its_disk)?;
+    let why = msg!("{} is the config of {}", config.path, config.domu);
+    let obstacle = FailoverObstacle::CannotBoot(on.host.clone(), why);
+    Some(RestartRisk {
+        domu: domu.name.clone(),
+        note: obstacle.note_for_restart(),
+    })
+}
+
+/// The domUs whose configs have the same MAC address on one bridge. Bridges of one name count as
+/// one, because a domU may migrate between them.
+pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+    let mut users: BTreeMap<&(String, String), Vec<&DomuName>> = BTreeMap::new();
+    for domu in domus {
+        let capacity = own_host(domu).and_then(|on| hosts.capacity(on.host));
+        let needs = capacity.and_then(|capacity| capacity.configs.get(&domu.name));
+        for card in needs.into_iter().flat_map(|needs| &needs.cards) {
+            users.entry(card).or_default().push(&domu.name);
+        }
+    }
+    let mut risks = Vec::new();
+    for ((bridge, mac), mut names) in users {
+        names.dedup();
+        if names.len() < 2 {
+            continue;
+        }
+        let what = msg!(
+            "MAC address {} is used more than once on {}: {}",
+            mac,
+            bridge,
+            join(&names, ", ")
+        );
+        let note = Note::new(
+            what,
+            [Advice::Do(msg!("Give each its own mac=, and restart it."))],
+        );
+        risks.extend(names.into_iter().map(|domu| RestartRisk {
+            domu: domu.clone(),
+            note: note.clone(),
+        }));
+    }
+    risks
+}
+
+/// The host that runs the domU, or its home if it is down and should run.
+fn own_host<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
+    let host: &HostName = match domu.location {
+        Location::On(host, _) => host,
+        Location::Stopped if !domu.is_kept_off() => domu.home()?,
+        _ => return None,
+    };
+    domu.on(host)
+}
+
+/// Whether what keeps the domU from starting there is a problem of its own.
+fn is_reported_otherwise(on: &DomuOnHost<'_>) -> bool {
+    let config = on.snapshot.and_then(|snapshot| snapshot.config.found());
+    !on.read_errors.is_empty()
+        || on.missing_disk.is_some()
+        || config.is_some_and(|config| config.read_error.is_some())
+}

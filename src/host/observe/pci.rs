@@ -1,0 +1,40 @@
+//! Reads from sysfs which PCI devices this host has.
+
+use crate::core::message::Message;
+use crate::msg;
+use crate::system::System;
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+
+const FOLDER: &str = "/sys/bus/pci/devices";
+
+/// The vendor and model of the device at each address, such as `0x8086:0x1521` for `03:00.0`. The
+/// error names the first one that is not there, or cannot be read.
+pub(super) fn models(
+    system: &dyn System,
+    addresses: &[String],
+) -> Result<BTreeMap<String, String>, Message> {
+    let mut models = BTreeMap::new();
+    for address in addresses {
+        let model = model_at(system, address).map_err(|why| match why.kind() {
+            ErrorKind::NotFound => msg!("there is no PCI device {}", address),
+            _ => msg!("cannot read {}: {}", FOLDER, why),
+        })?;
+        models.insert(address.clone(), model);
+    }
+    Ok(models)
+}
+
+fn model_at(system: &dyn System, address: &str) -> std::io::Result<String> {
+    // The name in sysfs begins with the PCI segment, which the address lacks.
+    let mut names = system.list(Path::new(FOLDER))?.into_iter();
+    let name = names
+        .find(|name| name.ends_with(&format!(":{address}")))
+        .ok_or(ErrorKind::NotFound)?;
+    let read = |file: &str| {
+        let bytes = system.read(Path::new(&format!("{FOLDER}/{name}/{file}")));
+        bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_string())
+    };
+    Ok(format!("{}:{}", read("vendor")?, read("device")?))
+}
