@@ -81,8 +81,8 @@ pub(crate) fn prepare<'a>(
     // Forget the cap that a migration has saved while it slowed the domU's last domain. The new
     // domain has the cap of its config.
     let _ = caps::remove(system, domu);
-    // The domU's qemu and its `xl` must not be ended together with the operator's login.
-    login_scope::leave_login_session(system);
+    // The domU's qemu and its `xl` must not be ended together with the login or service that asks.
+    login_scope::leave_callers_unit(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
     // The memory only adds to the time limit of the call.
     let memory = planned.config.settings.memory().unwrap_or(0);

@@ -1,15 +1,16 @@
-//! Keeps the processes of a domU out of a login session.
+//! Keeps the processes of a domU out of the login session or the service that has started it.
 //!
 //! qemu and the `xl` that monitors a domU stay in the control group in which they were started.
 //! With libpam-systemd that is the scope of the ssh login by which the domU arrived. systemd ends
 //! such scopes at the beginning of a shutdown, before the evacuation, and with `KillUserProcesses`
-//! at the end of the login. An HVM guest dies with its qemu.
+//! at the end of the login. An HVM guest dies with its qemu. A service takes them along when it
+//! ends, and without its `xl` a guest does not come back from a reboot.
 //!
 //! So these processes are moved to a scope of their own, which systemd stops after the evacuation.
 
 use crate::core::names::{DomuName, join};
 use crate::core::xen::Domain;
-use crate::host::observe::login_sessions::{is_in_login_session, monitor_pids_in_login_session};
+use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
 use crate::system::{Call, System};
 use crate::xen;
 use std::time::Duration;
@@ -25,9 +26,9 @@ const STOPPED_FIRST: [&str; 4] = [
 /// How long to wait for the processes to move. systemd does that in a job, after it has answered.
 const MOVING_TIME: Duration = Duration::from_secs(5);
 
-/// Moves this process out of a login session, before it starts an `xl` that creates a domain.
-pub(crate) fn leave_login_session(system: &dyn System) {
-    if is_in_login_session(system, "self") {
+/// Moves this process out of its caller's unit, before it starts an `xl` that creates a domain.
+pub(crate) fn leave_callers_unit(system: &dyn System) {
+    if ends_with_its_unit(system, "self") {
         move_to_new_scope(system, &[std::process::id()], "domUs started by xen-drbd");
     }
 }
@@ -39,7 +40,8 @@ pub(crate) fn move_domu_out_of_login_session(
     domu: &DomuName,
     domain: &Domain,
 ) {
-    let mut pids = monitor_pids_in_login_session(system, domain);
+    let mut pids = xen::monitor_pids(system, domain);
+    pids.retain(|pid| ends_with_its_unit(system, &pid.to_string()));
     if !pids.is_empty() {
         pids.extend(xen::qemu_pid(system, domain.id));
         move_to_new_scope(system, &pids, &format!("domU {domu}"));
@@ -55,12 +57,14 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
     };
     if let Some(why) = failure {
         let pids = join(pids, ", ");
-        system.log(&format!("process {pids} stays in its login session: {why}"));
+        system.log(&format!(
+            "process {pids} stays in the unit of its caller: {why}"
+        ));
         return;
     }
     // One job moves all of the processes, so it is enough to watch the first.
     let until = system.clock() + MOVING_TIME;
-    while is_in_login_session(system, &pids[0].to_string()) && system.clock() < until {
+    while ends_with_its_unit(system, &pids[0].to_string()) && system.clock() < until {
         system.sleep_uninterrupted(Duration::from_millis(10));
     }
 }
@@ -77,7 +81,7 @@ fn new_scope_call(pids: &[u32], description: &str) -> Call {
         "StartTransientUnit",
         // The D-Bus types of the four arguments.
         "ssa(sv)a(sa(sv))",
-        &format!("xen-drbd-domu-{}.scope", pids[0]),
+        &format!("{OWN_SCOPE_PREFIX}{}.scope", pids[0]),
         // The mode: fail if it conflicts with a queued job.
         "fail",
         // The number of properties. Each has its name, its type and its value.
@@ -109,11 +113,12 @@ fn array<T: ToString>(name: &str, dbus_type: &str, values: &[T]) -> Vec<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::observe::login_sessions::is_in_login_session;
     use crate::system::fake::FakeSystem;
 
     #[test]
-    fn only_a_process_of_a_login_is_moved() {
-        for (groups, is_moved) in [
+    fn a_login_session_is_recognised() {
+        for (groups, is_login) in [
             ("0::/user.slice/user-0.slice/session-1.scope\n", true),
             (
                 "1:name=systemd:/user.slice/user-0.slice/session-7.scope\n",
@@ -122,9 +127,34 @@ mod tests {
             ("0::/system.slice/ssh.service\n", false),
         ] {
             let system = FakeSystem::new().file("/proc/self/cgroup", groups);
-            assert_eq!(is_in_login_session(&system, "self"), is_moved, "{groups}");
+            assert_eq!(is_in_login_session(&system, "self"), is_login, "{groups}");
         }
         assert!(!is_in_login_session(&FakeSystem::new(), "self"));
+    }
+
+    #[test]
+    fn a_process_is_moved_out_of_any_unit_that_would_kill_it() {
+        for (groups, is_moved) in [
+            ("0::/user.slice/user-0.slice/session-1.scope\n", true),
+            (
+                "0::/user.slice/user-0.slice/user@0.service/init.scope\n",
+                true,
+            ),
+            ("0::/system.slice/cron.service\n", true),
+            ("0::/system.slice/system-ssh.slice/ssh@3.service\n", true),
+            (
+                "4:cpu:/\n1:name=systemd:/system.slice/night.service\n",
+                true,
+            ),
+            ("0::/system.slice/ssh.service\n", false),
+            ("0::/system.slice/xen-drbd-auto.service\n", false),
+            ("0::/system.slice/xen-drbd-domu-71.scope\n", false),
+            ("0::/openrc.sshd\n", false),
+        ] {
+            let system = FakeSystem::new().file("/proc/self/cgroup", groups);
+            assert_eq!(ends_with_its_unit(&system, "self"), is_moved, "{groups}");
+        }
+        assert!(!ends_with_its_unit(&FakeSystem::new(), "self"));
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! Such a domU has its *monitor*, the `xl` that stays in the background, and its qemu in the cgroup
 //! of the user who has logged in. They are killed when systemd ends that session.
-//! [`crate::host::act::login_scope`] moves them out of it.
+//! The same happens when a service ends that has started a domU.
+//! [`crate::host::act::login_scope`] moves them out of either.
 
 use crate::core::names::DomuName;
 use crate::core::xen::Domain;
@@ -11,6 +12,36 @@ use crate::system::System;
 use crate::xen;
 use std::path::Path;
 
+/// How the names of the scopes begin that this program makes for the processes of domUs.
+pub(crate) const OWN_SCOPE_PREFIX: &str = "xen-drbd-domu-";
+
+/// The units that leave the processes of a domU alone. The services have `KillMode=process`, or
+/// shut the domUs down before they end.
+const HARMLESS_UNITS: [&str; 5] = [
+    "xen-drbd-auto.service",
+    "xendomains.service",
+    "ssh.service",
+    "sshd.service",
+    "init.scope",
+];
+
+/// Whether systemd may kill a process with the unit in which it was started: a login session, a
+/// timer's service, cron. `process` is a pid, or `self`.
+pub(crate) fn ends_with_its_unit(system: &dyn System, process: &str) -> bool {
+    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
+    let groups = groups.unwrap_or_default();
+    unit_of(&String::from_utf8_lossy(&groups))
+        .is_some_and(|unit| !unit.starts_with(OWN_SCOPE_PREFIX) && !HARMLESS_UNITS.contains(&unit))
+}
+
+/// The unit of systemd in the text of `/proc/PID/cgroup`. `None`: the host has no systemd.
+fn unit_of(groups: &str) -> Option<&str> {
+    let is_of_systemd = |line: &&str| line.starts_with("0::") || line.contains(":name=systemd:");
+    let lines = groups.lines().filter(is_of_systemd);
+    let mut parts = lines.flat_map(|line| line.split('/'));
+    parts.find(|part| part.ends_with(".service") || part.ends_with(".scope"))
+}
+
 /// Whether a process belongs to a login session. `process` is a pid, or `self`.
 pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
     let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
@@ -18,7 +49,7 @@ pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
 }
 
 /// The pids of the `xl` that monitors a domain, if that is in a login session.
-pub(crate) fn monitor_pids_in_login_session(system: &dyn System, domain: &Domain) -> Vec<u32> {
+fn monitor_pids_in_login_session(system: &dyn System, domain: &Domain) -> Vec<u32> {
     let mut pids = xen::monitor_pids(system, domain);
     pids.retain(|pid| is_in_login_session(system, &pid.to_string()));
     pids

@@ -51,7 +51,7 @@ pub fn receive(
 /// `xl migrate`, whose stream is passed on without any check.
 fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[String]) -> i32 {
     let system = context.system;
-    login_scope::leave_login_session(system);
+    login_scope::leave_callers_unit(system);
     let mut call = Call::new("xl", xl_args.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;

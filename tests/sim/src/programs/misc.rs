@@ -75,8 +75,14 @@ fn rename(ctx: &Ctx<'_>, from: &str, to: &str) -> Printed {
 fn busctl(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     let pids = args.iter().skip_while(|word| **word != "PIDs").skip(3);
     for pid in pids.take_while(|word| word.parse::<u32>().is_ok()) {
-        let path = format!("/proc/{pid}/cgroup");
-        ctx.lab.put(ctx.host, &path, "0::/system.slice/new.scope\n");
+        // All simulated commands have the pid of this process, which differs in each run.
+        let is_caller = **pid == std::process::id().to_string();
+        let path = format!("/proc/{}/cgroup", if is_caller { "self" } else { pid });
+        ctx.lab.put(
+            ctx.host,
+            &path,
+            "0::/system.slice/xen-drbd-domu-PID.scope\n",
+        );
     }
     Printed::ok("")
 }
