@@ -83,8 +83,10 @@ pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Op
     let status = query(&["status", resource.as_str()]);
     let output = system.run(&status).ok()?;
     let words = output.stdout.split_whitespace();
-    let done = words.filter_map(|word| word.strip_prefix("done:")?.parse::<f32>().ok());
-    done.map(|percent| percent as u8).min()
+    let done = words.filter_map(|word| word.strip_prefix("done:"));
+    // The figure wraps around when more is left than at the beginning. Then there is none to show.
+    let least = done.map(parse_percent_in_hundredths).min()??;
+    u8::try_from(least / 100).ok()
 }
 
 /// Reads a percentage such as `14.07` in hundredths of a percent, for the parsers [`events2`] and

@@ -80,6 +80,22 @@ impl ResourceConfig {
         self.quorum && replica.volumes.iter().any(|v| v.quorum != Some(true))
     }
 
+    /// Whether a quorum here means that no other host has one. That takes the same voters on all
+    /// hosts: one whose vote does not count here may count only itself.
+    pub(crate) fn has_exclusive_quorum(&self) -> bool {
+        self.quorum
+            && self
+                .peers
+                .iter()
+                .all(|peer| peer.diskless || !peer.has_no_vote)
+    }
+
+    /// Whether the peer that has these hosts counts for the quorum here.
+    pub(crate) fn counts_vote_of(&self, hosts: &[HostName]) -> bool {
+        let mut peers = hosts.iter().filter_map(|host| self.peer_on(host));
+        peers.all(|peer| !peer.has_no_vote)
+    }
+
     /// Whether this host has `disk none` for at least one volume.
     pub fn has_diskless_volume(&self) -> bool {
         self.volumes.iter().any(|volume| volume.disk == NO_DISK)
@@ -223,6 +239,10 @@ pub struct ConfiguredPeer {
     /// The peer has `disk none` for every volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,
+    /// The connection has `allow-remote-read no`, so DRBD 9 does not count the peer for a quorum.
+    /// Releases before 0.5.0 do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_vote: bool,
     /// The `after-sb` policies of the connection to it.
     #[serde(default, skip_serializing_if = "SplitBrainPolicies::is_default")]
     pub policies: SplitBrainPolicies,

@@ -131,8 +131,11 @@ impl<'a> Domu<'a> {
         }
         // A peer's disk can stay Consistent instead of UpToDate, as after a boot while a third host
         // was absent. A Primary of DRBD 9 does not write to such a disk, so it falls behind.
+        // If no disk is good, that is the problem, and `recover` has nothing to resync from.
+        let has_source = !disk.has_failed() || disk.links.iter().any(DrbdLink::is_up_to_date);
         for link in &disk.links {
-            if link.peer.is_some_and(lags_without_resync)
+            if has_source
+                && link.peer.is_some_and(lags_without_resync)
                 && disk.configured.is_some_and(ResourceConfig::has_three_disks)
                 && !self.has_mismatch(on_host, disk, link)
             {

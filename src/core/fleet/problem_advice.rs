@@ -35,13 +35,12 @@ impl Problem {
     /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` asks
     /// whether that disk lies between two replicas that are disconnected from each other, and keeps
     /// the answer in `DomuProblem::would_bridge_a_split`.
-    ///
-    /// `NoDiskLeft` and `OnlyOlderDisk` advise an attach too, and are not checked. Their domU
-    /// reaches no UpToDate disk at all.
     pub(super) fn resource_to_attach(&self) -> Option<&ResourceName> {
         match self {
             Problem::LocalDiskFailed { resource, .. }
-            | Problem::PeerDiskFailed { resource, .. } => Some(resource),
+            | Problem::PeerDiskFailed { resource, .. }
+            | Problem::NoDiskLeft(resource)
+            | Problem::OnlyOlderDisk(resource, _) => Some(resource),
             _ => None,
         }
     }

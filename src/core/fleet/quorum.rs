@@ -47,7 +47,11 @@ impl DiskOnHost<'_> {
         // Absent disks lose their votes if all of them are Outdated. So the quorum is only at risk
         // if one of them is not.
         let mut has_absent_voter = false;
-        for link in &self.links {
+        for link in self
+            .links
+            .iter()
+            .filter(|link| file.counts_vote_of(&link.hosts))
+        {
             let stays = link.is_connected() && !link.leads_to(dead);
             votes.add(link.is_diskless, stays);
             has_absent_voter |= !stays && !link.is_diskless && !link.is_outdated();

@@ -1,7 +1,8 @@
 //! Tells a resync that stands still from a slow one, by what earlier checks have recorded.
 //!
 //! Each check calls [`resync_progress`], and stores the result for the next one. A resync that is
-//! still at the same position keeps the time at which it was first seen there.
+//! still at the same position keeps the time at which it was first seen there. So does one that
+//! falls further and further behind, because DRBD only marks what the guest writes meanwhile.
 //! [`stalled_resyncs`] reports those that have not moved for too long.
 
 use crate::core::drbd::{PeerVolume, Replica, Replication};
@@ -18,8 +19,11 @@ const STALLED_AFTER: u64 = 15 * 60;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ResyncProgress {
     position: Position,
-    /// When it was first seen there.
+    /// Since when it has made no progress.
     since: Moment,
+    /// More was left at its last change than before.
+    #[serde(default)]
+    has_fallen_behind: bool,
 }
 
 /// The volume and peer of a resync, and how far it has come.
@@ -33,6 +37,36 @@ struct Position {
     /// In hundredths of a percent.
     #[serde(rename = "done")]
     sync_progress: Option<u16>,
+}
+
+impl Position {
+    fn is_same_resync(&self, other: &Position) -> bool {
+        (&self.resource, &self.peer, self.volume) == (&other.resource, &other.peer, other.volume)
+    }
+
+    fn is_behind(&self, earlier: &Position) -> bool {
+        match (self.out_of_sync_kib, earlier.out_of_sync_kib) {
+            (Some(left), Some(left_before)) => left > left_before,
+            _ => self.sync_progress < earlier.sync_progress,
+        }
+    }
+}
+
+impl ResyncProgress {
+    /// The record of a resync that is at `position` now, and was as `earlier` at the last check.
+    fn at(position: Position, earlier: Option<&ResyncProgress>, now: Moment) -> ResyncProgress {
+        if let Some(same) = earlier.filter(|earlier| earlier.position == position) {
+            return same.clone();
+        }
+        let ahead = earlier.filter(|earlier| position.is_behind(&earlier.position));
+        // One step back may be a new resync that has begun between two checks.
+        let still_losing = ahead.filter(|earlier| earlier.has_fallen_behind);
+        ResyncProgress {
+            position,
+            since: still_losing.map_or(now, |earlier| earlier.since),
+            has_fallen_behind: ahead.is_some(),
+        }
+    }
 }
 
 /// The resyncs that are to be watched now. `before`: what this returned at the last check.
@@ -64,9 +98,10 @@ pub(crate) fn resync_progress(
                     out_of_sync_kib: volume.out_of_sync_kib,
                     sync_progress: volume.sync_progress,
                 };
-                let same = before.iter().find(|earlier| earlier.position == position);
-                let since = same.map_or(now, |earlier| earlier.since);
-                found.push(ResyncProgress { position, since });
+                let earlier = before
+                    .iter()
+                    .find(|it| it.position.is_same_resync(&position));
+                found.push(ResyncProgress::at(position, earlier, now));
             }
         }
     }
@@ -141,6 +176,14 @@ mod tests {
         assert!(stalled_after(&[&at(8), &at(8), &at(4)]).is_empty());
         assert!(stalled_after(&[&at(8), &over, &at(8)]).is_empty());
         assert!(stalled_after(&[&over, &over]).is_empty());
+    }
+
+    #[test]
+    fn a_resync_that_keeps_falling_behind_is_stalled() {
+        let at = |left| [replica("r0", Replication::SyncSource, left)];
+        assert_eq!(stalled_after(&[&at(4), &at(8), &at(12)]), ["r0"]);
+        assert!(stalled_after(&[&at(4), &at(800)]).is_empty());
+        assert!(stalled_after(&[&at(4), &at(8), &at(12), &at(10)]).is_empty());
     }
 
     #[test]

@@ -248,6 +248,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
                 protocol: self.protocol_of(None),
                 policies: self.policies_of(self.net_places()),
                 diskless: is_diskless(section),
+                has_no_vote: self.takes_vote_away(self.net_places()),
                 ..ConfiguredPeer::default()
             };
         }
@@ -276,7 +277,14 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             protocol: self.protocol_of(connection),
             policies: self.policies_of(connection.as_slice()),
             diskless: is_diskless(section),
+            has_no_vote: self.takes_vote_away(connection.as_slice()),
         }
+    }
+
+    /// Whether DRBD leaves the peer of these connections out of the quorum (`drbd_state.c`,
+    /// `__calc_quorum_with_disk`).
+    fn takes_vote_away(&self, connections: &[Node<'a, 'i>]) -> bool {
+        self.option(connections, "net", "allow-remote-read") == Some("no")
     }
 
     /// The policies by which DRBD resolves a split brain by itself. `disconnect` is left out,

@@ -83,11 +83,17 @@ impl RemoteUse<'_> {
         let Some(configured) = self.configured.filter(|configured| configured.quorum) else {
             return true;
         };
+        // The option that takes a vote away is one of the connection, so it holds at both ends.
+        if !configured.counts_vote_of(&self.user_link.hosts) {
+            return true;
+        }
         let mut votes = QuorumVotes::default();
         let this_host_stays = false;
         votes.add(configured.has_diskless_volume(), this_host_stays);
         for third in &self.third_links {
-            votes.add(third.is_diskless, staying.contains(third));
+            if configured.counts_vote_of(&third.hosts) {
+                votes.add(third.is_diskless, staying.contains(third));
+            }
         }
         // The user's own vote is that of its disk, which stays only while it is UpToDate. A user
         // without a disk is no tiebreaker for itself, so it is not counted at all.

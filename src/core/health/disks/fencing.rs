@@ -43,7 +43,7 @@ fn check_own_resources_are_fenced(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Find
 /// Whether nothing keeps a host that is cut off from promoting its replica: neither fencing nor a
 /// quorum among three or more hosts. A peer without a disk needs no fencing.
 fn can_promote_when_cut_off(configured: &ResourceConfig) -> bool {
-    if configured.quorum && configured.peers.len() > 1 {
+    if configured.has_exclusive_quorum() && configured.peers.len() > 1 {
         return false;
     }
     // With no connections to go by, the option of the whole resource decides.
@@ -79,7 +79,7 @@ fn would_both_go_on_writing(configured: &ResourceConfig) -> bool {
         let options = peer.options.as_ref().unwrap_or(&configured.options);
         !peer.diskless && options.two_primaries && options.fencing != Fencing::Stonith
     };
-    !configured.quorum && configured.peers.iter().any(is_unfenced)
+    !configured.has_exclusive_quorum() && configured.peers.iter().any(is_unfenced)
 }
 
 /// Warns of shared resources with our `fence-peer` handler. Our handler switches no host off, so

@@ -32,7 +32,7 @@ use crate::msg;
 /// is its replica on `here`. `migration` goes from `here` to `there`, if one is being cleaned up.
 ///
 /// A discard begins by destroying the domU's domains on the loser. For a domU with several
-/// resources that is to be advised only once, so `destroyed_on` collects the losers of all calls.
+/// resources that need not be repeated, so `destroyed_on` collects where it is certain to be done.
 pub(crate) fn split_between_two(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,

@@ -75,7 +75,8 @@ impl DiscardCondition {
 /// alternatives. Each has steps on the loser, then on the keeper, then on any third hosts.
 ///
 /// `destroyed_on` has the hosts on which the advice for an earlier resource destroys the domU's
-/// domains, so that this is not advised twice. The losers are added to it.
+/// domains, so that this is not advised twice. A loser is added to it only if its discard has no
+/// condition: otherwise the operator may skip this resource, and discard the next.
 pub(super) fn advice_to_discard(
     name: &ResourceName,
     losers: &[&DomuSnapshot],
@@ -109,7 +110,9 @@ pub(super) fn advice_to_discard(
             condition,
             destroyed_on,
         ));
-        destroyed_on.push(loser.host.clone());
+        if matches!(condition, DiscardCondition::Always) {
+            destroyed_on.push(loser.host.clone());
+        }
         advice.push(step_on_keeper(resource, loser, keeper));
         if let Some(keeper) = keeper {
             advice.extend(steps_on_thirds(resource, &keeper.host, &keeper_end));

@@ -41,7 +41,7 @@ fn the_host_without_the_domu_discards_its_changes() {
 }
 
 #[test]
-fn a_copy_with_two_disks_is_destroyed_once() {
+fn each_discard_that_may_be_the_first_destroys_the_copy() {
     let (mut here, mut there) = two();
     there.domains = here.domains.clone();
     for end in [&mut here, &mut there] {
@@ -60,9 +60,9 @@ fn a_copy_with_two_disks_is_destroyed_once() {
     let [first, second] = [&text[0], &text[1]].map(on_there);
     let destroy = "If the changes of dom0-b can be discarded (on dom0-b): xl destroy web";
     assert!(first.iter().any(|line| line == destroy), "{first:#?}");
-    let disconnect = "If the changes of dom0-b can be discarded (on dom0-b): drbdadm disconnect r1";
+    assert!(second.iter().any(|line| line == destroy), "{second:#?}");
+    let disconnect = "Then (on dom0-b): drbdadm disconnect r1";
     assert!(second.iter().any(|line| line == disconnect), "{second:#?}");
-    assert!(!second.join(" ").contains("destroy"), "{second:#?}");
 }
 
 /// How to keep the data of that host.

@@ -79,7 +79,7 @@ pub(crate) fn proof_from_drbd(replica: &Replica, configured: &ResourceConfig) ->
         return None;
     }
     // The kernel also reports `quorum:yes` if no quorum is configured, so drbd.conf is asked too.
-    if configured.quorum && replica.volumes.iter().all(|v| v.quorum == Some(true)) {
+    if configured.has_exclusive_quorum() && replica.volumes.iter().all(|v| v.quorum == Some(true)) {
         return Some(Proof::Quorum);
     }
     let is_outdated = |peer: &&Peer| {

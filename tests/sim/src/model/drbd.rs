@@ -80,6 +80,9 @@ pub struct Conf {
     /// DRBD 8: `become-primary-on`.
     #[serde(default)]
     pub become_primary_on: Option<String>,
+    /// Further options of the section `net`. They are only shown in the file.
+    #[serde(default)]
+    pub other_net_options: BTreeMap<String, String>,
 }
 
 impl Default for Conf {
@@ -96,6 +99,7 @@ impl Default for Conf {
             protocol: None,
             towards: BTreeMap::new(),
             become_primary_on: None,
+            other_net_options: BTreeMap::new(),
         }
     }
 }

@@ -5,6 +5,9 @@ use crate::programs::drbdadm::Arguments;
 use crate::programs::{Ctx, Printed};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing, Protocol};
 
+/// The options that `Conf::other_net_options` can have.
+const OTHER_NET_OPTIONS: [&str; 1] = ["allow-remote-read"];
+
 /// The options of the config file: section, name, value.
 fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static str, String)> {
     let mut found = vec![("net", "protocol", protocol(conf).to_string())];
@@ -26,6 +29,11 @@ fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static 
     {
         if let Some(policy) = policy {
             found.push(("net", option, policy.clone()));
+        }
+    }
+    for option in OTHER_NET_OPTIONS {
+        if let Some(value) = conf.other_net_options.get(option) {
+            found.push(("net", option, value.clone()));
         }
     }
     if conf.fencing != Fencing::DontCare {

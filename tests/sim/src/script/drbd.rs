@@ -2,7 +2,7 @@
 
 use crate::Lab;
 use crate::model::net_options::Net;
-use crate::model::{Fleet, Replica};
+use crate::model::{Conf, Fleet, Replica};
 use xen_drbd::core::drbd::{Fencing, Protocol};
 
 /// False: it is no such line.
@@ -35,12 +35,34 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                 net.fencing = Fencing::from(policy)
             })?;
         }
+        ["net-option", resource, hosts, option, value] => {
+            for host in hosts.split(',') {
+                edit_file(lab, host, resource, |conf| {
+                    conf.other_net_options.insert(option.into(), value.into());
+                })?;
+            }
+        }
         ["become-primary-on", resource, hosts] => {
             lab.configure(resource, |conf| conf.become_primary_on = Some(hosts.into()));
         }
         _ => return Ok(false),
     }
     Ok(true)
+}
+
+/// Changes drbd.conf on one host, as if it had been so when the resource came up.
+fn edit_file(
+    lab: &Lab,
+    host: &str,
+    resource: &str,
+    change: impl Fn(&mut Conf),
+) -> Result<(), String> {
+    lab.with(|fleet| {
+        let replica = replica(fleet, host, resource)?;
+        change(&mut replica.configured);
+        change(&mut replica.options);
+        Ok(())
+    })
 }
 
 fn replica<'a>(
