@@ -12,6 +12,7 @@ pub(crate) mod policies;
 mod replica;
 mod resource_config;
 mod states;
+pub(crate) mod terms;
 #[cfg(test)]
 pub(crate) mod testing;
 

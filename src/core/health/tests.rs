@@ -26,6 +26,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         has_no_helper: false,
         resources,
         after_split_brain: vec![],
+        connection_terms: Some(vec![]),
         promoted_at_boot: vec![],
         managed_by_linstor: vec![],
         with_our_handler: vec![],

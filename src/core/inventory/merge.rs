@@ -100,6 +100,9 @@ impl Health {
     fn merge(&mut self, more: Health) {
         self.snapshots.extend(more.snapshots);
         self.resources.extend(more.resources);
+        if let (Some(known), Some(more)) = (&mut self.connection_terms, more.connection_terms) {
+            add_missing(known, more);
+        }
         self.in_login_session.extend(more.in_login_session);
         if let (Some(known), Some(more)) = (&mut self.xendomains, more.xendomains) {
             known.starts.extend(more.starts);

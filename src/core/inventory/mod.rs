@@ -23,6 +23,7 @@ use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_list::ReceivedLists;
+use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
@@ -281,6 +282,10 @@ pub struct Health {
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
     /// itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
+    /// What drbd.conf has for the connections of the domUs in question. A peer is told only of
+    /// those that lead to it. `None`: the host has a release before 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection_terms: Option<Vec<ConnectionTerms>>,
     /// The resources that DRBD's init script promotes on this host (`become-primary-on`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at_boot: Vec<ResourceName>,

@@ -18,16 +18,16 @@ use std::net::IpAddr;
 
 /// A resource that has a section for this host.
 pub(super) struct LocalResource<'a, 'i> {
-    resource: Node<'a, 'i>,
+    pub(super) resource: Node<'a, 'i>,
     common: Option<Node<'a, 'i>>,
     /// The section of this host.
-    section: Node<'a, 'i>,
+    pub(super) section: Node<'a, 'i>,
     /// The names in that section; none if it is `floating`.
     names: Vec<&'a str>,
     /// All connections; 8.x has none.
     connections: Vec<Node<'a, 'i>>,
     /// The connections of this host.
-    our_connections: Vec<Node<'a, 'i>>,
+    pub(super) our_connections: Vec<Node<'a, 'i>>,
 }
 
 impl<'a, 'i> LocalResource<'a, 'i> {
@@ -160,7 +160,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
 
     /// The protocol of a connection; `None` for `C`, the default. 8.3 has it as an attribute
     /// of the resource or of `common`.
-    fn protocol_of(&self, connection: Option<Node<'a, 'i>>) -> Option<Protocol> {
+    pub(super) fn protocol_of(&self, connection: Option<Node<'a, 'i>>) -> Option<Protocol> {
         let word = self
             .option(connection.as_slice(), "net", "protocol")
             .or_else(|| self.resource.attribute("protocol"))
@@ -303,7 +303,12 @@ impl<'a, 'i> LocalResource<'a, 'i> {
 
     /// An option of the first of these places that has it, else of the resource, else of `common`.
     /// `group` is the kind of option, such as `net` or `disk`.
-    fn option(&self, places: &[Node<'a, 'i>], group: &str, name: &str) -> Option<&'a str> {
+    pub(super) fn option(
+        &self,
+        places: &[Node<'a, 'i>],
+        group: &str,
+        name: &str,
+    ) -> Option<&'a str> {
         let outer = [Some(self.resource), self.common].into_iter().flatten();
         let mut places = places.iter().copied().chain(outer);
         places.find_map(|place| own_option(place, group, name))
@@ -312,7 +317,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
 
 /// Whether a connection has one of these names at an end. A section of two hosts is called
 /// `alpha_beta` there.
-fn has_end_named(connection: Node<'_, '_>, names: &[&str]) -> bool {
+pub(super) fn has_end_named(connection: Node<'_, '_>, names: &[&str]) -> bool {
     let mut ends = descendants_named(connection, "host").filter_map(|host| host.attribute("name"));
     ends.any(|end| names.contains(&end) || end == names.join("_"))
 }

@@ -25,8 +25,8 @@
 //! no `connection`.
 //!
 //! [`parse_dump`] reads the whole dump. For each resource, `host_section.rs` finds the part that
-//! describes this host, and `local_resource.rs` reads the volumes, peers and options. `elements.rs`
-//! has the helpers for the XML.
+//! describes this host, and `local_resource.rs` reads the volumes, peers and options. `terms.rs`
+//! reads what both ends of a connection must agree in. `elements.rs` has the helpers for the XML.
 //!
 //! A *place* is an element that can have options: `common`, a resource, a host, a volume or a
 //! connection. It has them in *groups*: the `section` elements, such as `net` or `disk`. A *host's
@@ -36,7 +36,9 @@
 mod elements;
 mod host_section;
 mod local_resource;
+mod terms;
 
+use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{ResourceConfig, UnusableResource};
 use crate::core::inventory::AfterSplitBrain;
 use crate::core::names::{HostName, ResourceName, unique};
@@ -64,6 +66,8 @@ pub struct ParsedDrbdConf {
     pub with_our_handler: Vec<ResourceName>,
     /// The resources that have no `fence-peer` handler.
     pub without_handler: Vec<ResourceName>,
+    /// What the other end of each connection must have alike.
+    pub connection_terms: Vec<ConnectionTerms>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
     /// The addresses at which DRBD here connects to other hosts.
@@ -149,6 +153,9 @@ fn add_resource<'a, 'i>(
     if our_resource.fence_peer_handler().is_none() {
         found.without_handler.push(configured.resource.clone());
     }
+    found
+        .connection_terms
+        .extend(our_resource.connection_terms(&configured.resource));
     found.addresses.extend(our_resource.peer_addresses());
     found.resources.push(configured);
     Ok(())

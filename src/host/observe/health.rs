@@ -55,6 +55,15 @@ pub(super) fn inspect(
         .iter()
         .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica_with_options(system, name)))
         .collect();
+    let mut connection_terms = drbd.conf.connection_terms.clone();
+    connection_terms.retain(|terms| {
+        let name = &terms.resource;
+        let is_in_question = names.binary_search(&name).is_ok()
+            || snapshots
+                .iter()
+                .any(|snapshot| snapshot.any_replica(name).is_some());
+        is_in_question && asker.is_none_or(|asker| terms.may_lead_to(asker))
+    });
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // `conf.resources` has only the resources that are defined for this host. If there is none, the
     // host was perhaps renamed, so that no `on` section of drbd.conf names it.
@@ -94,6 +103,7 @@ pub(super) fn inspect(
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),
         resources,
         after_split_brain: drbd.conf.after_split_brain.clone(),
+        connection_terms: Some(connection_terms),
         promoted_at_boot: drbd.conf.promoted_at_boot.clone(),
         managed_by_linstor: drbd.conf.managed_by_linstor.clone(),
         with_our_handler: drbd.conf.with_our_handler.clone(),

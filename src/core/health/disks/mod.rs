@@ -5,6 +5,7 @@
 //! * [`drbd_conf`]: settings in drbd.conf that get in the way of starts or migrations.
 //! * [`fencing`]: fencing that is missing, or that would freeze a domU or prevent a failover.
 //! * [`after_sb`]: the policies for a split brain.
+//! * [`agreement`]: addresses, algorithms and secrets that differ between two hosts.
 //! * [`out_of_sync`]: blocks that differ between two disks that are both UpToDate.
 //!
 //! Most advice ends with `drbdadm adjust`, which also connects. [`safe_advice`] guards it.
@@ -12,6 +13,7 @@
 //! Each finding has a fixed word, such as `"fencing"`, that names its check in `--json`.
 
 mod after_sb;
+mod agreement;
 mod drbd_conf;
 mod fencing;
 mod in_force;
@@ -32,6 +34,7 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
         check_host(facts, &DrbdOnHost::new(inventory, health), findings);
     }
     after_sb::check_same_on_all_hosts(facts, findings);
+    agreement::check_connection_terms(facts, findings);
     out_of_sync::check_third_hosts(facts, findings);
 }
 

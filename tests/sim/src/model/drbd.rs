@@ -80,6 +80,9 @@ pub struct Conf {
     /// DRBD 8: `become-primary-on`.
     #[serde(default)]
     pub become_primary_on: Option<String>,
+    /// The port that `dump-xml` shows, if it is not that of the resource.
+    #[serde(default)]
+    pub port: Option<u16>,
     /// Further options of the section `net`. They are only shown in the file.
     #[serde(default)]
     pub other_net_options: BTreeMap<String, String>,
@@ -99,6 +102,7 @@ impl Default for Conf {
             protocol: None,
             towards: BTreeMap::new(),
             become_primary_on: None,
+            port: None,
             other_net_options: BTreeMap::new(),
         }
     }

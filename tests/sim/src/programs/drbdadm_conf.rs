@@ -6,7 +6,12 @@ use crate::programs::{Ctx, Printed};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing, Protocol};
 
 /// The options that `Conf::other_net_options` can have.
-const OTHER_NET_OPTIONS: [&str; 1] = ["allow-remote-read"];
+const OTHER_NET_OPTIONS: [&str; 4] = [
+    "allow-remote-read",
+    "cram-hmac-alg",
+    "csums-alg",
+    "shared-secret",
+];
 
 /// The options of the config file: section, name, value.
 fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static str, String)> {
@@ -219,13 +224,14 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
         .map(|r| r.configured.clone())
         .unwrap_or_default();
     let sections = sections(&conf, generation);
+    let port = conf.port.unwrap_or(resource.port);
     let attributes = match generation {
         DrbdVersion::V83 => format!(" protocol=\"{}\"", protocol(&conf)),
         _ => format!(" conf-file-line=\"/etc/drbd.d/{name}.res:1\""),
     };
     let mut out = format!("<resource name=\"{name}\"{attributes}>\n");
     for peer in resource.on.keys() {
-        out += &xml_host(f, generation, resource, peer, &sections);
+        out += &xml_host(f, generation, resource, peer, port, &sections);
     }
     if generation == DrbdVersion::V9 {
         let hosts: Vec<&String> = resource.on.keys().collect();
@@ -233,7 +239,7 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
             for b in &hosts[at + 1..] {
                 out += "    <connection>\n";
                 for h in [a, b] {
-                    let (port, address) = (resource.port, &f.host(h).address);
+                    let address = &f.host(h).address;
                     out += &format!(
                         "        <host name=\"{h}\"><address family=\"ipv4\" port=\"{port}\">{address}</address></host>\n"
                     );
@@ -256,11 +262,12 @@ fn xml_host(
     generation: DrbdVersion,
     resource: &Resource,
     host: &str,
+    port: u16,
     sections: &Sections,
 ) -> String {
     let address = format!(
         "        <address family=\"ipv4\" port=\"{}\">{}</address>\n",
-        resource.port,
+        port,
         f.host(host).address
     );
     let mut out = if resource.on[host].configured.is_floating {

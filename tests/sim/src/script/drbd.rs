@@ -42,6 +42,16 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                 })?;
             }
         }
+        ["port", resource, host, port] => {
+            let port = port.parse().map_err(|_| "a port is expected")?;
+            edit_file(lab, host, resource, |conf| conf.port = Some(port))?;
+        }
+        ["protocol-on", resource, host, protocol] => {
+            let protocol = Some(Protocol::from(protocol));
+            lab.with(|fleet| {
+                replica(fleet, host, resource).map(|it| it.configured.protocol = protocol)
+            })?;
+        }
         ["become-primary-on", resource, hosts] => {
             lab.configure(resource, |conf| conf.become_primary_on = Some(hosts.into()));
         }

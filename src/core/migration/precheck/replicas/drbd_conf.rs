@@ -104,6 +104,7 @@ fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
 
 /// The problem of a connection with another protocol than C. DRBD allows two Primaries only with
 /// protocol C, and `on-congestion` only with protocol A (`drbd_nl.c`, `_check_net_options`).
+/// For the way back, the two hosts change places.
 pub(super) fn protocol_problem(on_source: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     // The field `protocol` is `None` for protocol C.
     let protocol = on_source

@@ -156,6 +156,12 @@ impl Checks<'_> {
         let option_problem =
             drbd_conf::differing_option_problem(on_source, &here.host, on_target, to);
         self.add_problem(Check::DualPrimary, option_problem);
+
+        // The target's protocol counts too, or the domU could leave and not return.
+        if drbd_conf::protocol_problem(on_source, to).is_none() {
+            let protocol_problem = drbd_conf::protocol_problem(on_target, &here.host);
+            self.add_problem(Check::DualPrimary, protocol_problem);
+        }
     }
 
     /// A further check, for a source without a migration key. It objects to a `phy:` disk that
