@@ -1,8 +1,10 @@
-//! Chooses between *rivals*: the files of one folder that define the same domU.
+//! Chooses between *rivals*: the files that define the same domU.
 //!
 //! A cloned config may still have the name of its original, and a backup may lie beside the edited
 //! file. Their order in the alphabet says nothing of which one is meant, and the wrong one would
 //! start the guest on another disk. So the disks that the domU last ran on decide.
+//!
+//! A file in a later folder of the search is a rival only of files that lack those disks.
 
 use super::BOOT_FOLDER;
 use crate::core::message::Message;
@@ -20,6 +22,11 @@ pub(crate) struct RivalFile {
     pub digest: String,
     /// The file's name is that of the domU, as `web.cfg` or `10-web.cfg`.
     pub is_named_after_domu: bool,
+    /// A list has the domU with a file of this name.
+    pub has_listed_name: bool,
+    /// A list has the domU with this text.
+    pub has_listed_text: bool,
+    pub is_in_later_folder: bool,
     /// `None`: the file has an error.
     pub disks: Option<Vec<DiskSnapshot>>,
 }
@@ -50,20 +57,24 @@ impl UsedDisks {
         }
     }
 
-    fn is_same_as(&self, other: &UsedDisks) -> bool {
-        self.resources == other.resources
+    fn is_part_of(&self, other: &UsedDisks) -> bool {
+        self.resources.is_subset(&other.resources)
             && first_not_in(&self.volumes, &other.volumes).is_none()
-            && first_not_in(&other.volumes, &self.volumes).is_none()
     }
 }
 
 impl RivalFile {
-    /// Whether the file has the disks of all records. Without a record, nothing shows that.
+    /// Whether the file has the disks of all records, and perhaps more. Without a record, nothing shows that.
     fn has_disks_of(&self, records: &[UsedDisks]) -> bool {
         let Some(own) = self.disks.as_deref().map(UsedDisks::of) else {
             return false;
         };
-        !records.is_empty() && records.iter().all(|record| record.is_same_as(&own))
+        !records.is_empty() && records.iter().all(|record| record.is_part_of(&own))
+    }
+
+    /// Whether the name of the file shows that it is meant for the domU.
+    fn is_own(&self) -> bool {
+        self.is_named_after_domu || self.has_listed_name
     }
 
     /// What the domU would write to. `None`: the file has an error.
@@ -88,6 +99,14 @@ impl RivalConfigs {
         mut files: Vec<RivalFile>,
         last_used: &[UsedDisks],
     ) -> Option<RivalConfigs> {
+        let has_disks = |file: &RivalFile| file.has_disks_of(last_used);
+        let first_with_disks = files
+            .iter()
+            .find(|file| has_disks(file))
+            .map(|file| file.path.clone());
+        files.retain(|file| {
+            !file.is_in_later_folder || first_with_disks.as_ref() == Some(&file.path)
+        });
         // A faulty file may be the right one after a bad edit, unless another has the domU's name
         // and it has not.
         if files
@@ -100,9 +119,13 @@ impl RivalConfigs {
             return None;
         }
         // The domU's own file for the boot is in the middle of an edit. No other may stand in.
-        let is_own_file_faulty = files.iter().any(|file| {
-            file.is_named_after_domu && file.disks.is_none() && file.path.starts_with(BOOT_FOLDER)
-        });
+        let is_listed_file_valid = files
+            .iter()
+            .any(|file| file.has_listed_name && file.disks.is_some());
+        let is_own_file_faulty = !is_listed_file_valid
+            && files.iter().any(|file| {
+                file.is_own() && file.disks.is_none() && file.path.starts_with(BOOT_FOLDER)
+            });
         let chosen =
             choose_by_name(&with_right_disks(&files, last_used)).filter(|_| !is_own_file_faulty);
         Some(RivalConfigs {
@@ -137,27 +160,43 @@ impl RivalConfigs {
     }
 }
 
-/// The files that cannot start the domU on the wrong disks: those with the disks that it last ran
-/// on, or else all, if they agree in their disks.
+/// The files that cannot start the domU on the wrong disks.
 fn with_right_disks<'a>(files: &'a [RivalFile], last_used: &[UsedDisks]) -> Vec<&'a RivalFile> {
-    let matching: Vec<_> = files
-        .iter()
-        .filter(|file| file.has_disks_of(last_used))
-        .collect();
-    let first = files[0].written_disks();
-    let all_agree = first.is_some() && files.iter().all(|file| file.written_disks() == first);
-    if matching.is_empty() && all_agree {
-        return files.iter().collect();
+    let (matching, others): (Vec<_>, Vec<_>) =
+        files.iter().partition(|file| file.has_disks_of(last_used));
+    if matching.is_empty() {
+        // Files that agree are one choice. It must not be that of two clones against the record.
+        let first = files[0].written_disks();
+        let all_agree = first.is_some() && files.iter().all(|file| file.written_disks() == first);
+        let may_be_meant = last_used.is_empty() || files.iter().any(RivalFile::is_own);
+        return if all_agree && may_be_meant {
+            others
+        } else {
+            Vec::new()
+        };
     }
-    matching
+    // The operator has given the domU another disk in its own file. A backup of that file would
+    // start it on the disk that was given up.
+    let has_moved = others
+        .iter()
+        .any(|file| file.is_own() && file.disks.is_some())
+        && !matching.iter().any(|file| file.is_own());
+    if has_moved { Vec::new() } else { matching }
 }
 
-/// Of files with the same disks, the one that has the domU's name. The order decides only between
-/// files with the same text.
+/// Of files with the right disks, the one that has the domU's name, else the name or the text that
+/// a list has. The order decides only between files with the same text.
 fn choose_by_name<'a>(files: &[&'a RivalFile]) -> Option<&'a RivalFile> {
+    let preferences: [fn(&RivalFile) -> bool; 3] = [
+        |file| file.is_named_after_domu,
+        |file| file.has_listed_name,
+        |file| file.has_listed_text,
+    ];
     let mut best = files.to_vec();
-    if best.iter().any(|file| file.is_named_after_domu) {
-        best.retain(|file| file.is_named_after_domu);
+    for is_preferred in preferences {
+        if best.iter().any(|file| is_preferred(file)) {
+            best.retain(|file| is_preferred(file));
+        }
     }
     let first = *best.first()?;
     best.iter()

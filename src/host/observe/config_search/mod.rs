@@ -2,8 +2,8 @@
 //!
 //! A file need not be named after the domU that it defines, so the folders have to be searched.
 //! They are searched in the order of [`FOLDERS`], and the first folder that defines a domU counts.
-//! If several of its files do, [`rivals`] chooses. The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds the copies
-//! that peers have sent.
+//! If several of its files do, or they may be clones, [`rivals`] chooses. The first folder is
+//! [`BOOT_FOLDER`], whose domUs are started at boot. The last holds the copies that peers have sent.
 //!
 //! A command that deals with many domUs first reads every file once, with `all_configs` of the
 //! submodule. `find_config` then uses that result as a cache.
@@ -55,20 +55,36 @@ impl HostState {
             return (Some(config), disks);
         }
         let mut faulty = None;
+        let mut searched = 0;
         let all_paths = self.paths_to_search(system, domu);
         for paths in all_paths.chunk_by(|one, other| folder_of(one) == folder_of(other)) {
-            let files = self.files_for(system, paths, domu);
+            let mut files = self.files_for(system, paths, domu);
+            searched += paths.len();
+            let has_valid = files.iter().any(|file| file.definition().is_ok());
+            if has_valid && self.may_all_be_clones(system, domu, &files) {
+                let later = self.files_for(system, &all_paths[searched..], domu);
+                files.extend(later.into_iter().filter(|file| file.definition().is_ok()));
+            }
             if let Some((config, disks)) = self.choose_config(system, domu, &files) {
                 return (Some(config), disks);
             }
             let Some(file) = files.first() else { continue };
             faulty.get_or_insert_with(|| self.observe_config(system, file, None).0);
             // The boot reads this file, so no other one may stand in for it unnoticed.
-            if folder_of(file.path()) == BOOT_FOLDER {
+            if files
+                .iter()
+                .any(|file| self.is_own_boot_file(system, file, domu))
+            {
                 break;
             }
         }
         (faulty, Vec::new())
+    }
+
+    fn is_own_boot_file(&self, system: &dyn System, file: &ParsedFile, domu: &DomuName) -> bool {
+        folder_of(file.path()) == BOOT_FOLDER
+            && file.is_for(domu)
+            && !self.may_be_clone(system, file.path(), domu)
     }
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
@@ -97,7 +113,7 @@ impl HostState {
         files
     }
 
-    /// The domU's config among its `files` in one folder. `None`: none of them is valid.
+    /// The domU's config among its `files`. `None`: none of them is valid.
     fn choose_config(
         &self,
         system: &dyn System,
@@ -172,7 +188,7 @@ impl HostState {
         }
         // `all_configs` also leaves out a faulty file in the boot folder, which may end a search.
         let mut faulty = index.faulty.iter();
-        if faulty.any(|file| folder_of(file.path()) == BOOT_FOLDER && file.is_for(domu)) {
+        if faulty.any(|file| self.is_own_boot_file(system, file, domu)) {
             return None;
         }
         let file = self

@@ -77,7 +77,17 @@ impl HostState {
     /// Whether a faulty file may be the config of a domU on DRBD. `/etc/xen` also has files such as
     /// `xl.conf`, and the configs of other guests.
     fn may_be_on_drbd(&self, system: &dyn System, file: &ParsedFile) -> bool {
-        let names_drbd = String::from_utf8_lossy(&file.text.bytes).contains("drbd");
+        // A template has a placeholder where a config has a resource.
+        let text = String::from_utf8_lossy(&file.text.bytes);
+        let mut resources = self.drbd.conf.resources.iter();
+        let names_drbd = text.contains("drbd")
+            && resources.any(|resource| {
+                text.contains(resource.resource.as_str())
+                    || resource
+                        .volumes
+                        .iter()
+                        .any(|volume| text.contains(&volume.device))
+            });
         let in_table = self.table.entries.iter().map(|entry| &entry.domu);
         let in_state_file = self
             .status_file

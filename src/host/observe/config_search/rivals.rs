@@ -4,6 +4,7 @@ use super::parsed_file::ParsedFile;
 use super::{folder_of, is_named_after};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::{RivalConfigs, RivalFile, UsedDisks};
+use crate::core::domu_list::ListedDomu;
 use crate::core::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -15,7 +16,34 @@ impl HostState {
         self.all_rivals(system, &self.parse_files(system, paths, |_| true))
     }
 
-    /// The rivals for each domU, in the first folder that defines it.
+    /// The rivals among all config files.
+    pub(crate) fn rivals_in_all_folders(&self, system: &dyn System) -> &[RivalConfigs] {
+        &self.config_index(system).rivals
+    }
+
+    /// Whether a file that defines the domU may be a clone of its config: it has neither the domU's
+    /// name, nor that of the file from which the domU last ran.
+    pub(crate) fn may_be_clone(&self, system: &dyn System, path: &str, domu: &DomuName) -> bool {
+        if is_named_after(path, domu) {
+            return false;
+        }
+        let records = self.list_records(system, domu);
+        !records.is_empty() && !has_listed_name(&records, path)
+    }
+
+    /// Whether later folders may have the real config, because the valid ones of these files may
+    /// all be clones.
+    pub(super) fn may_all_be_clones<'f>(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        files: impl IntoIterator<Item = &'f ParsedFile>,
+    ) -> bool {
+        let mut valid = files.into_iter().filter(|file| file.definition().is_ok());
+        valid.all(|file| self.may_be_clone(system, file.path(), domu))
+    }
+
+    /// The rivals for each domU. `files` are in the order of the search.
     pub(super) fn all_rivals(
         &self,
         system: &dyn System,
@@ -32,16 +60,22 @@ impl HostState {
         let mut found = Vec::new();
         for (domu, mut files) in by_domu {
             let folder = folder_of(files[0].path());
-            files.extend(faulty.iter().filter(|file| file.is_for(&domu)));
-            files.retain(|file| folder_of(file.path()) == folder);
+            let later =
+                files.split_off(files.partition_point(|file| folder_of(file.path()) == folder));
+            let is_rival =
+                |file: &&&ParsedFile| file.is_for(&domu) && folder_of(file.path()) == folder;
+            files.extend(faulty.iter().filter(is_rival));
             files.sort_by(|one, other| one.path().cmp(other.path()));
+            if !later.is_empty() && self.may_all_be_clones(system, &domu, files.iter().copied()) {
+                files.extend(later);
+            }
             found.extend(self.rivals_of(system, &domu, &files));
         }
         found
     }
 
-    /// Chooses among the files of one folder that are for the domU. `None`: there is no choice to
-    /// make, and the first valid one counts.
+    /// Chooses among files that are for the domU, in the order of the search. `None`: there is no
+    /// choice to make, and the first valid one counts.
     pub(super) fn rivals_of(
         &self,
         system: &dyn System,
@@ -52,10 +86,19 @@ impl HostState {
         if files.len() < 2 || self.drbd.conf_read_error().is_some() {
             return None;
         }
+        let records = self.list_records(system, domu);
+        let listed_digests: Vec<_> = records
+            .iter()
+            .flat_map(|record| &record.config)
+            .map(|config| &config.digest)
+            .collect();
         let rival = |file: &&ParsedFile| RivalFile {
             path: file.path().to_string(),
             digest: file.text.digest(),
             is_named_after_domu: is_named_after(file.path(), domu),
+            has_listed_name: has_listed_name(&records, file.path()),
+            has_listed_text: listed_digests.contains(&&file.text.digest()),
+            is_in_later_folder: folder_of(file.path()) != folder_of(files[0].path()),
             disks: file
                 .definition()
                 .ok()
@@ -73,24 +116,35 @@ impl HostState {
     }
 
     /// The disks of the domU's domain here, or else what each list says that it last ran on.
+    /// Without any list there are none: the next boot would not know them, and `check` has to
+    /// choose as that does.
     fn last_used_disks(&self, system: &dyn System, domu: &DomuName) -> Vec<UsedDisks> {
-        if self.has_domain(domu) {
+        let mut records = self.list_records(system, domu);
+        if self.has_domain(domu) && !records.is_empty() {
             let mut domains = self.domains_with_disks(system);
             if let Some((_, disks)) = domains.find(|(domain, _)| domain.name == domu.as_str()) {
                 return vec![UsedDisks::of(disks)];
             }
         }
+        records.retain(|record| !record.resources_in_use.is_empty());
+        let used = |record: &ListedDomu| UsedDisks {
+            resources: record.resources_in_use.iter().cloned().collect(),
+            volumes: record.volumes_in_use.clone(),
+        };
+        records.into_iter().map(used).collect()
+    }
+
+    /// The domU in this host's own list, and in those of the others.
+    fn list_records(&self, system: &dyn System, domu: &DomuName) -> Vec<&ListedDomu> {
         let lists = self
             .received_lists(system)
             .values()
             .chain([self.own_list(system)]);
-        lists
-            .filter_map(|list| list.current_record(domu))
-            .filter(|record| !record.resources_in_use.is_empty())
-            .map(|record| UsedDisks {
-                resources: record.resources_in_use.iter().cloned().collect(),
-                volumes: record.volumes_in_use.clone(),
-            })
-            .collect()
+        lists.filter_map(|list| list.current_record(domu)).collect()
     }
+}
+
+fn has_listed_name(records: &[&ListedDomu], path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    records.iter().any(|record| record.config_file_name == name)
 }

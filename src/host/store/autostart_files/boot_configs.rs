@@ -6,6 +6,7 @@ use super::planned_start::{
     PlannedStart, plan_start_of_found, plan_starts, read_error, rivals_error,
 };
 use crate::core::domu_config;
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::file_error::printable;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -37,31 +38,52 @@ pub(crate) fn configs(
         .map(|file| format!("{FOLDER}/{file}"))
         .collect();
     let mut found = plan_starts(system, host_state, paths.clone());
-    let in_folder: HashSet<DomuName> = found
-        .iter()
-        .flatten()
-        .map(|start| start.domu.clone())
-        .collect();
-    // Unless each file has a domU of its own, some may be rivals.
-    if in_folder.len() < found.len() {
-        for rivals in host_state.rivals_at(system, &paths) {
-            for planned in &mut found {
-                if planned
-                    .as_ref()
-                    .is_ok_and(|start| rivals.rules_out(&start.path))
-                {
-                    *planned = Err(rivals_error(&rivals));
-                }
+    for rivals in rivals_of_boot_files(system, host_state, &paths, &found) {
+        for planned in &mut found {
+            if planned
+                .as_ref()
+                .is_ok_and(|start| rivals.rules_out(&start.path))
+            {
+                *planned = Err(rivals_error(&rivals));
             }
         }
+    }
+    if domus_of(&found).len() < found.iter().flatten().count() {
         refuse_remaining_duplicates(&mut found);
     }
+    let in_folder = domus_of(&found);
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
     for config in other_boot_configs(system, host_state, &in_folder) {
         let planned = plan_start_of_found(system, host_state, &config);
         configs.push((config.path, planned));
     }
     Ok(configs)
+}
+
+fn domus_of(found: &[Result<PlannedStart, ConfigError>]) -> HashSet<DomuName> {
+    found
+        .iter()
+        .flatten()
+        .map(|start| start.domu.clone())
+        .collect()
+}
+
+/// The rivals that concern the files at `paths`, which were read as `found`. Usually each file has
+/// a domU of its own, and no other file has to be read.
+fn rivals_of_boot_files(
+    system: &dyn System,
+    host_state: &HostState,
+    paths: &[String],
+    found: &[Result<PlannedStart, ConfigError>],
+) -> Vec<RivalConfigs> {
+    let mut starts = found.iter().flatten();
+    if starts.any(|start| host_state.may_be_clone(system, &start.path, &start.domu)) {
+        host_state.rivals_in_all_folders(system).to_vec()
+    } else if domus_of(found).len() < found.len() {
+        host_state.rivals_at(system, paths)
+    } else {
+        Vec::new()
+    }
 }
 
 /// Lets a domU wait that still has two configs, because one could not be read for the choice.
