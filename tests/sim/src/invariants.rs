@@ -56,23 +56,27 @@ impl Fleet {
     }
 
     fn check_two_run(&mut self) {
-        let mut where_runs: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut where_runs: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for host in self.hosts.values() {
             for domain in host.domains.iter().filter(|d| d.executes()) {
                 where_runs
-                    .entry(domain.guest.clone())
+                    .entry(&domain.guest)
                     .or_default()
-                    .push(host.name.clone());
+                    .push(&host.name);
             }
         }
-        for (guest, hosts) in where_runs {
+        let mut found = Vec::new();
+        for (guest, hosts) in &where_runs {
             if hosts.len() > 1 {
-                self.add_finding(
-                    Kind::TwoRun,
-                    &guest,
-                    &format!("{guest} executes on {}", hosts.join(" and ")),
-                );
+                found.push((guest.to_string(), hosts.join(" and ")));
             }
+        }
+        for (guest, hosts) in found {
+            self.add_finding(
+                Kind::TwoRun,
+                &guest,
+                &format!("{guest} executes on {hosts}"),
+            );
         }
     }
 

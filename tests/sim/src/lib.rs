@@ -183,10 +183,16 @@ impl Lab {
     /// Reads or changes the model. If that destroys a domain, its hotplug scripts run afterwards.
     pub fn with<T>(&self, f: impl FnOnce(&mut Fleet) -> T) -> T {
         let value = f(&mut self.fleet.borrow_mut());
+        self.remove_disks_of_destroyed();
+        value
+    }
+
+    /// Apart from [`Lab::with`], which is compiled once for each of its hundreds of callers.
+    fn remove_disks_of_destroyed(&self) {
         loop {
             let removed = self.fleet.borrow_mut().next_removed();
             let Some((host, domain)) = removed else {
-                return value;
+                return;
             };
             self.remove_disks(&host, &domain);
         }

@@ -412,8 +412,25 @@ impl Fleet {
         }
     }
 
+    /// A resync or a verify goes on, or stands still.
+    fn has_syncs(&self) -> bool {
+        for resource in &self.resources {
+            for replica in resource.on.values() {
+                for link in replica.peers.values() {
+                    if link.sync_until.is_some() || link.stalled.is_some() {
+                        return true;
+                    }
+                }
+            }
+        }
+        false
+    }
+
     /// Ends the resyncs whose time has come.
     pub(crate) fn finish_syncs(&mut self) {
+        if !self.has_syncs() {
+            return;
+        }
         self.stall_syncs();
         self.finish_verifies();
         let (clock, mut over) = (self.clock, Vec::new());

@@ -48,10 +48,11 @@ impl Fleet {
     }
 
     fn beat_of(&mut self, host: &str, id: u32) {
-        let Some(domain) = self.host_mut(host).domain_by_id(id).cloned() else {
+        let Some(domain) = self.host(host).domains.iter().find(|it| it.id == id) else {
             return;
         };
-        let acknowledged = self.acknowledged.get(&domain.guest).copied().unwrap_or(0);
+        let (guest, last_beat) = (domain.guest.clone(), domain.beat);
+        let acknowledged = self.acknowledged.get(&guest).copied().unwrap_or(0);
         let disks: Vec<(String, usize)> = domain
             .disks
             .iter()
@@ -67,18 +68,16 @@ impl Fleet {
             if replica.is_some_and(|it| it.is_diskless() && !it.has_good_peer()) {
                 continue;
             }
-            let found = self.read_beat(host, resource, *volume, &domain.guest);
+            let found = self.read_beat(host, resource, *volume, &guest);
             if found < acknowledged {
                 self.add_finding(
                     Kind::StaleData,
-                    &format!("{}/{host}/{resource}", domain.guest),
+                    &format!("{guest}/{host}/{resource}"),
                     &format!(
-                        "{} executes on {host}, whose {resource} ends at beat {found}; {acknowledged} was acknowledged",
-                        domain.guest
+                        "{guest} executes on {host}, whose {resource} ends at beat {found}; {acknowledged} was acknowledged"
                     ),
                 );
             } else if let Some(peer) = self.peer_with_more_writes(host, resource) {
-                let guest = &domain.guest;
                 let text =
                     format!("{guest} executes on {host}, whose {resource} lacks writes of {peer}");
                 self.add_finding(
@@ -88,12 +87,12 @@ impl Fleet {
                 );
             }
         }
-        let beat = domain.beat.max(acknowledged) + 1;
+        let beat = last_beat.max(acknowledged) + 1;
         let written = disks.iter().fold(true, |all, (resource, volume)| {
-            self.write_beat(host, resource, *volume, &domain.guest, beat) && all
+            self.write_beat(host, resource, *volume, &guest, beat) && all
         });
         if written {
-            self.acknowledged.insert(domain.guest.clone(), beat);
+            self.acknowledged.insert(guest, beat);
             if let Some(domain) = self.host_mut(host).domain_by_id(id) {
                 domain.beat = beat;
             }

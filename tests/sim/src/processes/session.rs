@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The file of the model.
 pub(crate) const STATE: &str = "fleet.json";
@@ -49,6 +50,8 @@ pub(crate) struct Session {
     dir: PathBuf,
     processes: RefCell<ProcessState>,
     lock: RefCell<Option<File>>,
+    /// The file as this session has last read or written it.
+    text: RefCell<String>,
 }
 
 impl Session {
@@ -59,6 +62,7 @@ impl Session {
             dir: dir.to_path_buf(),
             processes: RefCell::default(),
             lock: RefCell::new(Some(locked(dir)?)),
+            text: RefCell::default(),
         };
         session.lab.restore(session.lab.fleet(), plan);
         session.close()
@@ -71,6 +75,7 @@ impl Session {
             dir: dir.to_path_buf(),
             processes: RefCell::default(),
             lock: RefCell::new(Some(locked(dir)?)),
+            text: RefCell::default(),
         };
         session.load()?;
         Ok(session)
@@ -180,13 +185,17 @@ impl Session {
     }
 
     fn load(&self) -> io::Result<()> {
-        let saved = read(&self.dir)?;
-        let mut fleet = saved.fleet;
-        for host in fleet.hosts.values_mut() {
-            host.files = Files::Folder(self.dir.join("hosts").join(&host.name).join("root"));
+        let text = fs::read_to_string(self.dir.join(STATE))?;
+        if text.is_empty() || text != *self.text.borrow() {
+            let saved = parse(&text)?;
+            let mut fleet = saved.fleet;
+            for host in fleet.hosts.values_mut() {
+                host.files = Files::Folder(self.dir.join("hosts").join(&host.name).join("root"));
+            }
+            self.lab.restore(fleet, saved.plan);
+            *self.processes.borrow_mut() = saved.processes;
+            *self.text.borrow_mut() = text;
         }
-        self.lab.restore(fleet, saved.plan);
-        *self.processes.borrow_mut() = saved.processes;
         self.remove_ended();
         Ok(())
     }
@@ -273,28 +282,54 @@ impl Session {
             processes: self.processes.borrow().clone(),
         };
         let text = serde_json::to_string(&saved)?;
-        put(&self.dir.join(STATE), &text)
+        if text != *self.text.borrow() {
+            put(&self.dir.join(STATE), &text)?;
+            *self.text.borrow_mut() = text;
+        }
+        Ok(())
     }
 }
 
 /// Reads the model without a lock, because its file is always replaced as a whole.
-pub(crate) fn read_fleet(dir: &Path) -> io::Result<Fleet> {
-    Ok(read(dir)?.fleet)
+pub(crate) fn read_fleet(dir: &Path) -> io::Result<Rc<Fleet>> {
+    Ok(Rc::clone(&read(dir)?.fleet))
 }
 
 /// The real process that simulates a migration, if it still runs. Reads without a lock.
 pub(crate) fn read_driver(dir: &Path, id: usize) -> io::Result<Option<RealProcess>> {
     Ok(read(dir)?
-        .processes
         .drivers
         .get(&id)
         .copied()
         .filter(|real| real.lives()))
 }
 
-fn read(dir: &Path) -> io::Result<SavedState> {
-    let text = fs::read(dir.join(STATE))?;
-    serde_json::from_slice(&text).map_err(io::Error::other)
+/// The file as a process without the lock has seen it.
+struct Seen {
+    text: String,
+    fleet: Rc<Fleet>,
+    drivers: BTreeMap<usize, RealProcess>,
+}
+
+/// Waiting processes read the file a hundred times a second, so it is parsed only if it has changed.
+fn read(dir: &Path) -> io::Result<Rc<Seen>> {
+    thread_local!(static LAST: RefCell<Option<Rc<Seen>>> = RefCell::default());
+    let text = fs::read_to_string(dir.join(STATE))?;
+    if let Some(last) = LAST.with_borrow(Clone::clone).filter(|it| it.text == text) {
+        return Ok(last);
+    }
+    let saved = parse(&text)?;
+    let seen = Rc::new(Seen {
+        text,
+        fleet: Rc::new(saved.fleet),
+        drivers: saved.processes.drivers,
+    });
+    LAST.set(Some(Rc::clone(&seen)));
+    Ok(seen)
+}
+
+fn parse(text: &str) -> io::Result<SavedState> {
+    serde_json::from_str(text).map_err(io::Error::other)
 }
 
 fn locked(dir: &Path) -> io::Result<File> {
