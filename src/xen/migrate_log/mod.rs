@@ -181,7 +181,8 @@ pub fn migration_failure_reason(stderr: &str) -> Option<String> {
     // A refusal of `migrate2` on the target comes first: all messages of xl follow from it. Only a
     // domU in an undefined state matters more.
     let is_state_undefined = stderr.contains(STATE_UNDEFINED);
-    let refused = messages(stderr).find_map(|message| message.split_once(REFUSAL_PREFIX));
+    let all: Vec<&str> = messages(stderr).collect();
+    let refused = all.iter().find_map(|it| it.split_once(REFUSAL_PREFIX));
     if let Some((_, reason)) = refused
         && !is_state_undefined
     {
@@ -191,13 +192,13 @@ pub fn migration_failure_reason(stderr: &str) -> Option<String> {
         ));
     }
     // Our block-drbd gives its own reason: `libxl: … script: disk web refused for web: …`.
-    if let Some((_, reason)) = messages(stderr).find_map(|m| m.split_once(" script: disk ")) {
+    if let Some((_, reason)) = all.iter().find_map(|it| it.split_once(" script: disk ")) {
         return Some(format!(
             "disk {}",
             shortened(reason, MAX_QUOTED_OF_BLOCK_DRBD)
         ));
     }
-    let find = |text: &str| messages(stderr).find(|message| message.contains(text));
+    let find = |text: &str| all.iter().find(|message| message.contains(text));
     for KnownFailure { meaning, parts } in REASONS {
         if let Some(message) = parts.iter().find_map(|part| find(part)) {
             let message = shortened(message, MAX_QUOTED);
@@ -208,7 +209,7 @@ pub fn migration_failure_reason(stderr: &str) -> Option<String> {
         }
     }
     // No known reason fits, so quote the first message that looks like an error.
-    let error = messages(stderr).find(|message| message.starts_with("Error: "));
+    let error = all.iter().find(|message| message.starts_with("Error: "));
     let error = error.or_else(|| find(": error: "));
     error.map(|message| shortened(message, MAX_QUOTED))
 }
