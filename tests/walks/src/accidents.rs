@@ -14,7 +14,7 @@ pub struct BadResult {
 /// event, runs the command and checks the result. Fails if not more than `least` cases were run,
 /// because then the command has lost events.
 ///
-/// To run one case alone: `ONLY="57 Cut" cargo test --release -p walks NAME -- --nocapture`.
+/// To run one case alone: `ONLY="57 Cut" cargo test --profile long -p walks NAME -- --nocapture`.
 pub fn walk<W: Copy + Debug>(
     what: &str,
     events: Range<u64>,

@@ -75,6 +75,8 @@ fn build(profile: &Path) -> Result<(), Fault> {
             "--quiet",
             "--package",
             "xen-drbd",
+            "--package",
+            "lab-example",
             "--bin",
             "xen-drbd",
             "--example",

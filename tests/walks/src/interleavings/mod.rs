@@ -8,7 +8,7 @@
 //! peer begins a new data generation, DRBD 8.4 at once and DRBD 9 with the first write. There is no
 //! time: every wait may be short or long.
 //!
-//! `cargo test --release -p walks interleavings -- --nocapture` prints the number of states, and
+//! `cargo test --profile long -p walks interleavings -- --nocapture` prints the number of states, and
 //! for each violated property the shortest sequence of events.
 //!
 //! `failover`, the word that a host is dead, a cold move without a third replica, and a start on a
