@@ -283,30 +283,96 @@ fn the_gate_says_what_was_not_played_and_why() {
         ),
         ("exit 3", 1, "== FAILED: real (see above)"),
     ] {
-        let folder = new_folder("gate");
-        let put = |path: &str, text: &str| put(&folder, path, text);
-        put(".ci/run", &read("../../.ci/run"));
-        put("tests/real/run", &format!("#!/bin/sh\n{stories}\n"));
-        put(".ci/lint-scripts", "#!/bin/sh\n");
-        put(".ci/oldest-rust", "#!/bin/sh\n");
-        put(".ci/selftest-if-changed", "#!/bin/sh\n");
-        put("tests/real/down", "#!/bin/sh\n");
-        put("tests/released/check", "#!/bin/sh\n");
-        put("tests/pacemaker/run", "#!/bin/sh\n");
-        put("tests/package/run", "#!/bin/sh\n");
-        // With a stand-in for apt-get, nothing is installed on this machine.
-        for tool in ["apt-get", "cargo", "promtool", "shellcheck", "python3"] {
-            put(&format!("bin/{tool}"), "#!/bin/sh\n");
-        }
-        let mut command = Command::new("sh");
-        command
-            .arg(folder.join(".ci/run"))
-            .env_remove("REAL")
-            .env_remove("CI_TIME");
-        let ended = end(command, &folder);
+        let ended = gate("gate", &[("tests/real/run", stories)]);
         assert_eq!(ended.code, Some(code), "{ended}");
         assert_eq!(ended.out.trim_end().lines().last(), Some(last), "{ended}");
     }
+}
+
+#[test]
+fn the_gate_plays_the_packaged_program_when_the_builds_have_ended() {
+    let ended = gate(
+        "gate-order",
+        &[
+            (
+                "tests/package/debs",
+                "sleep 1; mkdir -p \"$1/now\"; touch built",
+            ),
+            (
+                "tests/real/run",
+                "[ -e built ] && echo \"plays $XEN_DRBD_BINARY\"",
+            ),
+        ],
+    );
+    assert_eq!(ended.code, Some(0), "{ended}");
+    assert!(
+        ended.row("plays ").ends_with("/usr/bin/xen-drbd"),
+        "{ended}"
+    );
+    let (_, table) = ended.out.split_once("BEGAN").expect("a table of times");
+    for step in ["tests", "real", "walks", "selftest", "in all"] {
+        assert!(table.contains(&format!("  {step}")), "{ended}");
+    }
+}
+
+#[test]
+fn the_gate_names_what_has_failed_in_the_background() {
+    let ended = gate(
+        "gate-background",
+        &[
+            ("tests/package/debs", "exit 1"),
+            (
+                "bin/cargo",
+                "case \"$*\" in *'--test walks') exit 101 ;; esac",
+            ),
+        ],
+    );
+    assert_eq!(ended.code, Some(1), "{ended}");
+    assert_eq!(
+        ended.out.lines().last(),
+        Some("== FAILED: package-build walks; SKIPPED: package (it was not built)"),
+        "{ended}"
+    );
+}
+
+/// Runs `.ci/run` where all that it calls succeeds, except for these scripts.
+fn gate(name: &str, scripts: &[(&str, &str)]) -> Ended {
+    let folder = new_folder(name);
+    let script = |path: &str, text: &str| put(&folder, path, &format!("#!/bin/sh\n{text}\n"));
+    put(&folder, ".ci/run", &read("../../.ci/run"));
+    for path in [
+        ".ci/install-from-git",
+        ".ci/lint-scripts",
+        ".ci/oldest-rust",
+        ".ci/selftest-if-changed",
+        "tests/pacemaker/run",
+        "tests/package/run",
+        "tests/real/down",
+        "tests/real/images",
+        "tests/real/run",
+        "tests/released/check",
+        // With a stand-in for apt-get, nothing is installed on this machine.
+        "bin/apt-get",
+        "bin/cargo",
+        "bin/dpkg-deb",
+        "bin/git",
+        "bin/promtool",
+        "bin/python3",
+        "bin/shellcheck",
+    ] {
+        script(path, "");
+    }
+    script("tests/package/debs", "mkdir -p \"$1/now\"");
+    for (path, text) in scripts {
+        script(path, text);
+    }
+    let mut command = Command::new("sh");
+    command
+        .arg(folder.join(".ci/run"))
+        .env_remove("REAL")
+        .env_remove("CI_TIME")
+        .env_remove("XEN_DRBD_BINARY");
+    end(command, &folder)
 }
 
 /// Somebody ends it: that is said where they look, and the story that was played does not go on. (`$$` is the run, also in a story.)
