@@ -12,8 +12,11 @@ use xen_drbd::core::drbd::DrbdVersion;
 const DEAD: &str = "dom0-alpha";
 const SURVIVOR: &str = "dom0-beta";
 
-/// How many times as long as the loop it may take, beside one probe.
+/// How many times as long as the loop it may take, beside the probes.
 const MOST: f64 = 1.25;
+
+/// `failover ALL` probes the dead host, and then the failover of the first domU does.
+const PROBES: f64 = 2.0;
 
 /// The processors of a simulated host, unless a row says otherwise.
 const CPUS: u32 = 4;
@@ -31,7 +34,7 @@ pub fn rows() -> Vec<Row> {
         for guests in [4, 40, 100] {
             let cpus = CPUS;
             let case = Case { guests, drbd, cpus };
-            let limit = Limit::AtMostPlus(MOST, case.probe());
+            let limit = Limit::AtMostPlus(MOST, PROBES * case.probe());
             cases.push((case, format!("DRBD {name}"), limit));
         }
     }

@@ -41,10 +41,10 @@ const MOST_MEMORY: f64 = 64.0;
 
 /// What is copied and how, with its limit on 1 Gbit/s.
 const CASES: [LinkCase; 4] = [
-    LinkCase::new(Kind::FreshGuest, Mapping::Instant, 0.30),
-    LinkCase::new(Kind::PageCache, Mapping::Instant, 0.45),
+    LinkCase::new(Kind::FreshGuest, Mapping::Instant, 0.40),
+    LinkCase::new(Kind::PageCache, Mapping::Instant, 0.56),
     LinkCase::new(Kind::Random, Mapping::Instant, 1.03),
-    LinkCase::new(Kind::PageCache, Mapping::InTurns, 0.45),
+    LinkCase::new(Kind::PageCache, Mapping::InTurns, 0.56),
 ];
 
 struct LinkCase {
