@@ -408,6 +408,13 @@ impl ConfigSummary {
         std::iter::once(&self.path).chain(&self.other_paths)
     }
 
+    /// The first of the domU's own resources to which it writes.
+    pub(crate) fn first_written_resource(&self) -> Option<&ResourceName> {
+        self.resources
+            .iter()
+            .find(|name| !self.read_only.contains(name))
+    }
+
     /// Whether the config is in the folder whose domUs are started at boot.
     pub(crate) fn is_for_boot(&self) -> bool {
         self.path.starts_with(BOOT_FOLDER)

@@ -74,6 +74,15 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     if !deciding.record.should_run && deciding.list.is_kept_current {
         return Selection::Skip(SkipReason::NotRunning(deciding.host.clone()));
     }
+    // Guests may have further disks in common, but not their first.
+    if let Some(first) = facts.exclusive_resources.first()
+        && records
+            .iter()
+            .all(|found| found.record.resources_in_use.is_empty())
+        && let Some(owner) = deciding.list.other_owner_of(first, facts.domu)
+    {
+        return Selection::Skip(SkipReason::DisksOf(owner.clone()));
+    }
     // It may have been running, but is not started without the disks that it last used.
     // While a domU is away, only its host knows the disks in use, so any record may have them.
     let with_disks_in_use = records

@@ -3,24 +3,56 @@
 use super::folder_of;
 use super::parsed_file::ParsedFile;
 use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::inventory::HostProblem;
-use crate::core::names::DomuName;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::own_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
 
 impl HostState {
-    /// A problem for each wanted domU that several files define in different ways.
+    /// A problem for each wanted domU that several files define in different ways, or whose file in
+    /// the boot folder has the disk of another.
     pub(crate) fn rival_config_problems(
         &self,
         system: &dyn System,
         is_wanted: impl Fn(&DomuName) -> bool,
     ) -> Vec<HostProblem> {
         let all = self.config_index(system).rivals.iter();
-        all.filter(|rivals| !rivals.are_equal && is_wanted(&rivals.domu))
-            .map(|rivals| HostProblem::new(rivals.describe(), None))
+        let differing = all.filter(|rivals| !rivals.are_equal && is_wanted(&rivals.domu));
+        let mut found: Vec<Message> = differing.map(RivalConfigs::describe).collect();
+        for config in self.all_configs(system) {
+            if config.is_for_boot()
+                && is_wanted(&config.domu)
+                && let Some(disk) = config.first_written_resource()
+            {
+                found.extend(self.disk_of_other_domu(system, &config.domu, &config.path, disk));
+            }
+        }
+        found
+            .into_iter()
+            .map(|what| HostProblem::new(what, None))
             .collect()
+    }
+
+    /// Why the boot does not start `domu` from the file at `path`, if its first `disk` is that of
+    /// another domU.
+    pub(crate) fn disk_of_other_domu(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        path: &str,
+        disk: &ResourceName,
+    ) -> Option<Message> {
+        let owner = self.own_list(system).other_owner_of(disk, domu)?;
+        // After a rename, the list still has the old name, and no config has.
+        let (_, disks_of_owner) = self.find_config(system, owner);
+        own_resources_of(&disks_of_owner).contains(&disk).then(|| {
+            msg!("{} gives {} the disk of {}, DRBD {}, so it does not start at boot; correct that file", path, domu, owner, disk)
+        })
     }
 
     /// A problem for each config with an error. Those at the `reported` paths are left out, and so

@@ -13,6 +13,7 @@ use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
+use crate::core::storage::own_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -52,6 +53,7 @@ pub(crate) fn configs(
         refuse_remaining_duplicates(&mut found);
     }
     let in_folder = domus_of(&found);
+    refuse_disks_of_others(system, host_state, &mut found);
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
     for config in other_boot_configs(system, host_state, &in_folder) {
         let planned = plan_start_of_found(system, host_state, &config);
@@ -83,6 +85,23 @@ fn rivals_of_boot_files(
         host_state.rivals_at(system, paths)
     } else {
         Vec::new()
+    }
+}
+
+/// Refuses each config whose first disk is that of another domU, whichever comes first in the order.
+fn refuse_disks_of_others(
+    system: &dyn System,
+    host_state: &HostState,
+    found: &mut [Result<PlannedStart, ConfigError>],
+) {
+    for planned in found {
+        if let Ok(start) = planned
+            && let [disk, ..] =
+                own_resources_of(start.disks.iter().filter(|disk| disk.writable))[..]
+            && let Some(why) = host_state.disk_of_other_domu(system, &start.domu, &start.path, disk)
+        {
+            *planned = Err(ConfigError::Refused(vec![why.english()]));
+        }
     }
 }
 
