@@ -273,6 +273,18 @@ impl Fleet {
             }
         }
         self.refresh_seen();
+        // A Primary of DRBD 8 begins a generation when it hears of that (tests/real, story 67).
+        if self.host(host).drbd != DrbdVersion::V9 {
+            for peer in self.other_hosts(host, resource) {
+                let is_primary = self
+                    .replica(&peer, resource)
+                    .is_some_and(|it| it.role == Role::Primary);
+                let link = self.link_mut(&peer, resource, host);
+                if is_primary && link.is_some_and(|link| link.state == Connection::Connected) {
+                    self.write_without_peer(&peer, resource, host);
+                }
+            }
+        }
     }
 
     /// The disk is taken for old until a peer has been compared with it.

@@ -101,14 +101,14 @@ impl Replica {
 }
 
 impl Fleet {
-    /// The hosts whose disks get no writes from this one: those that are not connected, and with
-    /// DRBD 9 those whose disk is detached, which may be this host itself.
+    /// The hosts whose disks get no writes from this one: those that are not connected, and those
+    /// whose disk is detached. With DRBD 9 that may be this host itself.
     pub(crate) fn absent_disks(&self, host: &str, resource: &str) -> Vec<String> {
         let replica = self.replica(host, resource).expect("a replica");
         let is_v9 = self.host(host).drbd == DrbdVersion::V9;
         let mut absent = Vec::new();
         for (peer, link) in &replica.peers {
-            let is_detached = is_v9 && link.seen_disks.contains(&Disk::Diskless);
+            let is_detached = link.seen_disks.contains(&Disk::Diskless);
             if link.state != Connection::Connected || is_detached {
                 absent.push(peer.clone());
             }
