@@ -368,6 +368,7 @@ impl Problem {
                 Problem::SecondDomain(_)
                     | Problem::TwoHomes(..)
                     | Problem::Namesake(_)
+                    | Problem::StartedElsewhere
                     | Problem::RehomedWhileAway(_)
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
@@ -446,7 +447,9 @@ impl DomuProblem {
             Problem::StoppedOrRebootingAway(host) => {
                 msg!("stopped on {}, or rebooting there", host)
             }
-            Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
+            Problem::StartedElsewhere => {
+                msg!("started away from its home {}, as by a failover", self.host)
+            }
             Problem::NotRunningHere => {
                 msg!("not running here; a shared resource does not show whether it runs elsewhere")
             }
