@@ -13,7 +13,8 @@ outlives_it_on() { # a|b
 hvm_config 96
 has_iso a b
 auto_starts
-on a 'xen-migrate stop web'
+# This guest does not react to a request to shut down.
+on a 'xl destroy web'
 gives 0
 in_a_service a 'xen-migrate start web'
 gives 0 "web is now running on dom0-a"
