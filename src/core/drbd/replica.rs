@@ -198,7 +198,7 @@ impl Replica {
     }
 
     /// Whether a connected disk may disagree with this one although DRBD does not show it. That
-    /// happens only with three or more disks, see [`mismatch`](super::mismatch).
+    /// happens only with three or more disks, see [`crate::core::replication::mismatch`].
     pub(crate) fn may_have_hidden_mismatch(&self, file: &ResourceConfig) -> bool {
         file.has_three_disks()
             && self.peers.len() > 1

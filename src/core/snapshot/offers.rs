@@ -27,7 +27,7 @@ pub struct Offers {
     pub qemu: bool,
     #[serde(skip_serializing_if = "Bridges::is_empty")]
     pub bridges: Bridges,
-    /// What an [`Inquiry`] has found out.
+    /// What an [`Inquiry`](super::Inquiry) has found out.
     pub details: Details,
 }
 

@@ -5,7 +5,7 @@
 //! [`objections`] is the entry point. In the checks, `here` is the source of the migration and
 //! `there` is its target, whichever host runs the command.
 //!
-//! * [`check`] names the checks, [`objection`] has their result, and [`ignore`] the option
+//! * [`Check`] names the checks, [`objection`] has their result, and [`ignore`] the option
 //!   `--ignore`.
 //! * [`source`], [`replicas`], [`stacked`], [`guest`] and [`target`] make the checks, and [`cold`]
 //!   adds those of a cold move.
