@@ -18,12 +18,6 @@ const MOST: f64 = 1.25;
 /// `failover ALL` probes the dead host, and then the failover of the first domU does.
 const PROBES: f64 = 2.0;
 
-/// Up to this number of guests, the fixed costs outweigh the loop.
-const FEW: u32 = 4;
-
-/// The seconds allowed for checking the last domU, and saving what is known of the dead host.
-const LAST_CHECKS: f64 = 1.0;
-
 /// The processors of a simulated host, unless a row says otherwise.
 const CPUS: u32 = 4;
 
@@ -40,7 +34,8 @@ pub fn rows() -> Vec<Row> {
         for guests in [4, 40, 100] {
             let cpus = CPUS;
             let case = Case { guests, drbd, cpus };
-            cases.push((case, format!("DRBD {name}"), case.limits()));
+            let limit = Limit::AtMostPlus(MOST, PROBES * case.probe());
+            cases.push((case, format!("DRBD {name}"), limit));
         }
     }
     for (cpus, name) in [(2, "2 CPUs"), (1, "1 CPU")] {
@@ -49,13 +44,13 @@ pub fn rows() -> Vec<Row> {
             drbd: DrbdVersion::V84,
             cpus,
         };
-        cases.push((case, name.to_string(), [Limit::None; 2]));
+        cases.push((case, name.to_string(), Limit::None));
     }
     // Simulated time does not depend on the load, so the cases need not take turns.
     thread::scope(|scope| {
         let mut threads = Vec::new();
-        for (case, name, limits) in cases {
-            threads.push(scope.spawn(move || case.rows(&name, limits)));
+        for (case, name, limit) in cases {
+            threads.push(scope.spawn(move || case.rows(&name, limit)));
         }
         let ended = threads.into_iter().map(|it| it.join().expect("its rows"));
         ended.flatten().collect()
@@ -63,20 +58,10 @@ pub fn rows() -> Vec<Row> {
 }
 
 impl Case {
-    /// The limits until all guests run, and for the whole command.
-    fn limits(self) -> [Limit; 2] {
-        let probes = PROBES * self.probe();
-        if self.guests > FEW {
-            return [Limit::AtMostPlus(MOST, probes); 2];
-        }
-        // A quarter of so short a loop has no room for the checks that every failover makes once.
-        [probes, probes + LAST_CHECKS].map(|fixed| Limit::AtMostPlus(MOST, MOST * fixed))
-    }
-
-    fn rows(self, name: &str, limits: [Limit; 2]) -> [Row; 2] {
+    fn rows(self, name: &str, limit: Limit) -> [Row; 2] {
         let (all_run, whole) = self.failover();
         let blind = self.blind_loop();
-        let row = |end: &str, ours, limit| Row {
+        let row = |end: &str, ours| Row {
             what: format!("failover of {}, {name}, {end}", self.guests),
             ours,
             other: blind,
@@ -84,10 +69,7 @@ impl Case {
             beside: "a loop of drbdadm and xl create",
             limit,
         };
-        [
-            row("until all run", all_run, limits[0]),
-            row("whole time", whole, limits[1]),
-        ]
+        [row("until all run", all_run), row("whole time", whole)]
     }
 
     /// The hosts, a minute after the one with the guests has lost its power.
