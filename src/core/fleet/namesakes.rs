@@ -66,13 +66,11 @@ pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
     if with_other_disks.is_empty() {
         return Vec::new();
     }
-    let Some(home) = home_by(rest.iter().map(|&at| &hosts[at])) else {
-        return Vec::new();
-    };
+    let own: Vec<_> = rest.iter().map(|&at| hosts[at].clone()).collect();
     let mut namesakes = Vec::new();
     for at in with_other_disks {
         let on = &hosts[at];
-        if home_by([on]).is_some_and(|other| !other.same_host(&home)) {
+        if has_other_home(on, &own) {
             namesakes.push(Namesake {
                 host: on.host.clone(),
                 resources: resources_of(on).into_iter().cloned().collect(),
@@ -86,19 +84,30 @@ pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
     namesakes
 }
 
+/// Whether the guest on `other` has another home than the one that the hosts `own` have.
+fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
+    // A guessed home must not hide that a domU runs twice.
+    let both_exist = !other.domains.is_empty() && own.iter().any(|on| !on.domains.is_empty());
+    let home_of = if both_exist { home_by_files } else { home_by };
+    match (home_of(own), home_of(std::slice::from_ref(other))) {
+        (Some(home), Some(other_home)) => !home.same_host(&other_home),
+        _ => false,
+    }
+}
+
 /// The home of the guest that these hosts have. If no file names one, it is a host that runs the
 /// guest and starts it at boot: a guest that never migrates needs no table entry.
-fn home_by<'h, 'a: 'h>(hosts: impl IntoIterator<Item = &'h DomuOnHost<'a>>) -> Option<HostName> {
-    let hosts: Vec<_> = hosts.into_iter().collect();
+fn home_by(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
+    let is_own = |on: &&DomuOnHost<'_>| {
+        on.has_config_for_boot && on.domain().is_some() && on.takeover.is_none()
+    };
+    home_by_files(hosts).or_else(|| hosts.iter().find(is_own).map(|on| on.host.clone()))
+}
+
+fn home_by_files(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
     let records: Vec<_> = hosts.iter().map(|on| on.records()).collect();
     let placement = Placement::resolve(&records);
-    let is_own = |on: &&&DomuOnHost<'_>| {
-        on.has_config_for_boot && !on.domains.is_empty() && on.takeover.is_none()
-    };
-    let by_files = placement.home_name(hosts.first()?.host);
-    by_files
-        .or_else(|| hosts.iter().find(is_own).map(|on| on.host))
-        .cloned()
+    placement.home_name(hosts.first()?.host).cloned()
 }
 
 /// The resources that the host itself knows as the domU's. A snapshot also has the replicas that
