@@ -17,6 +17,8 @@ const MOST: f64 = 1.25;
 
 /// `failover ALL` probes the dead host, and then the failover of the first domU does.
 const PROBES: f64 = 2.0;
+/// In a fleet, the other survivors repeat each of the two as witnesses.
+const FLEET_PROBES: f64 = 4.0;
 
 /// The processors of a simulated host, unless a row says otherwise.
 const CPUS: u32 = 4;
@@ -52,13 +54,14 @@ pub fn rows() -> Vec<Row> {
         for (case, name, limit) in cases {
             threads.push(scope.spawn(move || case.rows(&name, limit)));
         }
+        threads.push(scope.spawn(fleet_rows));
         let ended = threads.into_iter().map(|it| it.join().expect("its rows"));
         ended.flatten().collect()
     })
 }
 
 impl Case {
-    fn rows(self, name: &str, limit: Limit) -> [Row; 2] {
+    fn rows(self, name: &str, limit: Limit) -> Vec<Row> {
         let (all_run, whole) = self.failover();
         let blind = self.blind_loop();
         let row = |end: &str, ours| Row {
@@ -69,7 +72,7 @@ impl Case {
             beside: "a loop of drbdadm and xl create",
             limit,
         };
-        [row("until all run", all_run), row("whole time", whole)]
+        vec![row("until all run", all_run), row("whole time", whole)]
     }
 
     /// The hosts, a minute after the one with the guests has lost its power.
@@ -122,11 +125,74 @@ impl Case {
     }
 }
 
+/// The death of one of 20 hosts with 200 guests, whose ten guests have ten standbys.
+fn fleet_rows() -> Vec<Row> {
+    const DEAD: &str = "h01";
+    let lab = Lab::scattered(DrbdVersion::V84, 20, 200);
+    let orphans = lab.domains(DEAD);
+    lab.perform(&Action::PowerOff(DEAD.to_string()), None);
+    lab.pass(60_000);
+    let blind = Lab::from_fleet(lab.fleet());
+    lab.run_side_by_side();
+
+    let begin = lab.clock();
+    run_on(
+        &lab,
+        "h20",
+        &format!("xen-migrate failover ALL --host {DEAD} --fleet --reason burnt --yes"),
+    );
+    assert_eq!(lab.findings(), []);
+
+    // The blind loops run on all survivors at once, so the longest counts.
+    let (mut last_creation, mut longest_loop, mut started) = (begin, 0, 0);
+    for host in (2..=20).map(|number| format!("h{number:02}")) {
+        blind.use_old_script(&host);
+        let loop_begin = blind.clock();
+        for (time, name) in lab
+            .created_on(&host)
+            .into_iter()
+            .filter(|(time, _)| *time > begin)
+        {
+            run_on(&blind, &host, &format!("drbdadm primary --force {name}"));
+            run_on(&blind, &host, &format!("xl create /etc/xen/{name}.cfg"));
+            last_creation = last_creation.max(time);
+            started += 1;
+        }
+        longest_loop = longest_loop.max(blind.clock() - loop_begin);
+    }
+    assert_eq!(
+        started,
+        orphans
+            .iter()
+            .filter(|(name, _)| name.starts_with('g'))
+            .count()
+    );
+
+    let probe = Case {
+        guests: 1,
+        drbd: DrbdVersion::V84,
+        cpus: CPUS,
+    }
+    .probe();
+    vec![Row {
+        what: "failover --fleet, 20 hosts, 200 guests, until all run".to_string(),
+        ours: seconds(last_creation - begin),
+        other: seconds(longest_loop),
+        unit: "s",
+        beside: "loops on all survivors at once",
+        limit: Limit::AtMostPlus(MOST, FLEET_PROBES * probe),
+    }]
+}
+
 fn run(lab: &Lab, command: &str) {
+    run_on(lab, SURVIVOR, command);
+}
+
+fn run_on(lab: &Lab, host: &str, command: &str) {
     let words: Vec<&str> = command.split(' ').collect();
     // The simulator charges this only for the programs that a command starts.
     lab.pass(START_TIME);
-    let ran = lab.run(SURVIVOR, &words);
+    let ran = lab.run(host, &words);
     assert_eq!(ran.code, 0, "{command}: {}{}", ran.out, ran.err);
 }
 

@@ -10,13 +10,12 @@
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
 use crate::core::exit::CommandResult;
-use crate::core::names::HostName;
+use crate::core::names::{HostName, has_host};
 use crate::core::settings::SettingsFile;
 use crate::core::similar::most_similar;
 use crate::host::context::Context;
-use crate::host::observe::hostname;
-use crate::host::observe::inspect;
-use crate::host::store::{settings, shutdown_mark, status_file};
+use crate::host::observe::{hostname, inspect};
+use crate::host::store::{remembered_fleet, settings, shutdown_mark, status_file};
 use crate::migration::placement;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
@@ -65,7 +64,7 @@ pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult
 
 /// Reads `migrate web dom0-beta` as `migrate web --to dom0-beta`, as `xl migrate` does: if the last
 /// word is no domU of the table, and is the name of a host or close to one.
-fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs) -> MigrateArgs {
+pub(super) fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs) -> MigrateArgs {
     let mut args = args.clone();
     let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
         return args;
@@ -113,7 +112,14 @@ fn is_meant_as_host(
         let drbd = inspect::read_drbd_conf(context.system, us);
         drbd.peer_names().any(|name| name == word.as_str())
     };
+    let is_in_fleet_of = |us: &HostName| {
+        has_host(
+            &remembered_fleet::read(context.system).other_hosts(us),
+            word,
+        )
+    };
     known_hosts.iter().any(|known| known.same_host(word))
+        || us.as_ref().is_some_and(is_in_fleet_of)
         || most_similar(word.as_str(), &known_hosts).is_some()
         || us.as_ref().is_some_and(is_drbd_peer_of)
 }

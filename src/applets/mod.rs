@@ -14,6 +14,7 @@ pub mod lsb_header;
 pub(crate) mod maintenance;
 mod migrate;
 pub(crate) mod migrate2;
+mod pass_on;
 pub(crate) mod ping;
 mod rename;
 mod send_stream;
@@ -24,10 +25,12 @@ pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, find_applet};
 use crate::host::context::{Context, Environment};
+use crate::host::observe::hostname;
 use crate::hotplug;
 use crate::messages::Language;
 use crate::msg;
 use crate::pacemaker;
+use crate::system::console::RedirectedConsole;
 use crate::system::real::{RealSystem, close_inherited_fds_on_exec};
 use crate::system::{Console, System, To};
 use std::ffi::{CString, OsStr, OsString};
@@ -174,18 +177,35 @@ fn run_applet(
         }
     };
     let global_options = applet.global_options();
+    // A worker of a command that another host has passed here writes for the person there.
+    let remote_language = global_options.remote_reader.as_ref().map(|code| {
+        Language::english_or_french(code == "fr")
+            .read_elsewhere(hostname::host(system).ok().as_ref())
+    });
+    let say = |to, text: &str| console.say(to, text);
+    let remote_console = remote_language.as_ref().map(|language| RedirectedConsole {
+        console,
+        say: &say,
+        language,
+    });
+    let console = remote_console.as_ref().map_or(console, |remote| remote);
+
     // The command line is kept for advice that repeats it, such as to type it on another host.
     let typed = typed::command(&applet, argv);
     let context = Context {
         typed_command: typed.as_ref(),
         toolstack: global_options.toolstack,
+        requester: global_options.requester.as_deref(),
         root: global_options.root.as_deref(),
         path: global_options.path.as_deref(),
         ..Context::new(system, console, environment)
     };
     // The name is put in front of the text of a failure. `migrate2` is a verb of `xen-migrate`.
     let (name, result) = match &applet {
-        Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
+        Applet::XenMigrate(cli) => match pass_on::run(context, &cli.verb, own_arguments(argv)) {
+            Some(code) => return code,
+            None => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
+        },
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),
         Applet::SendStream(cli) => ("xen-drbd", Ok(send_stream::run(context, cli))),
         Applet::BlockDrbd(cli) => ("block-drbd", hotplug::run(context, &cli.verb)),
@@ -196,4 +216,10 @@ fn run_applet(
         console.print_message(To::Err, &msg!("{}: {}", name, failure.text()));
         failure.exit.code()
     })
+}
+
+/// The command line from the applet's name on, which may follow that of the executable.
+fn own_arguments(argv: &[String]) -> &[String] {
+    let is_applet = |word: &String| find_applet(&applet_name(word)).is_some();
+    &argv[argv.iter().position(is_applet).unwrap_or(0)..]
 }

@@ -3,7 +3,7 @@
 //! repeat it for the right one.
 
 use crate::applets::arguments::{Applet, applet_name};
-use crate::cli::migrate::{DomuArgument, MigrateArgs};
+use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
 use crate::core::names::{DomuName, join};
@@ -20,26 +20,11 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
     };
     let (program, args) = argv.split_first()?;
     let quoted_args = join(args.iter().map(|word| quoted(word)), " ");
-    let migrate = migrate_args(applet);
     Some(TypedCommand {
         line: format!("{} {quoted_args}", applet_name(program)),
         intent,
         domus,
-        to: migrate.and_then(|args| args.to.clone()),
-        is_dry_run: migrate.is_some_and(|args| args.how.dry_run),
-        is_cold: migrate.is_some_and(|args| args.how.cold),
     })
-}
-
-/// The arguments, if the command is `migrate`.
-fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
-    let Applet::XenMigrate(cli) = applet else {
-        return None;
-    };
-    match &cli.verb {
-        XenMigrateVerb::Migrate(args) => Some(args),
-        _ => None,
-    }
 }
 
 /// What a verb of `xen-migrate` wants, and the domUs that it names. The intent only decides which
@@ -48,14 +33,15 @@ fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
 fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     // The argument of `selected_domus` is what `ALL` stands for. Only named domUs are wanted here.
     Some(match verb {
-        XenMigrateVerb::Migrate(args) if !args.which.json => {
-            (CommandIntent::Migrate, args.which.selected_domus([]))
-        }
+        XenMigrateVerb::Migrate(args) if !args.which.json => (
+            CommandIntent::NeedsRunningDomain,
+            args.which.selected_domus([]),
+        ),
         XenMigrateVerb::Reverse(args) if !args.which.json => {
             (CommandIntent::Reverse, args.which.selected_domus([]))
         }
-        XenMigrateVerb::Stop(args) => (CommandIntent::NeedsRunningDomain, vec![args.domu.clone()]),
-        XenMigrateVerb::Start(args) => (CommandIntent::Start, vec![args.domu.clone()]),
+        XenMigrateVerb::Stop(args) => (CommandIntent::NeedsRunningDomain, args.domus.clone()),
+        XenMigrateVerb::Start(args) => (CommandIntent::Start, args.domus.clone()),
         XenMigrateVerb::Recover {
             domu: Some(DomuArgument::Domu(domu)),
             ..

@@ -76,7 +76,8 @@ fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
             // `failover ALL` starts a process with this option for each domU. Such a process sends
             // no list: `failover ALL` does that once, at its end.
             let is_part_of_failover_all = args.only_up_to_date;
-            !args.dry_run && !is_part_of_failover_all
+            let acts_elsewhere = args.part.on.is_some();
+            !args.dry_run && !is_part_of_failover_all && !acts_elsewhere
         }
         _ => false,
     }

@@ -4,8 +4,8 @@
 //! `migrate ALL`, because a home needs enough memory for all of its domUs.
 
 use crate::core::advice::Note;
-use crate::core::batch::BlockedDomu;
 use crate::core::batch::planner::Planner;
+use crate::core::batch::{BlockedDomu, TargetOption};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::migration::{Migration, precheck};
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -42,21 +42,27 @@ pub(super) fn check_migrations_home(
     let mut planner = Planner::default();
     let mut exits = Vec::new();
 
-    // Check each migration by itself.
-    let mut planned_sources = Vec::new();
+    let mut inspected = Vec::new();
     for visitor in visitors {
-        let snapshots = match inspect_both_hosts(context, us, visitor) {
-            Ok(snapshots) => snapshots,
+        match inspect_both_hosts(context, us, visitor) {
+            Ok(snapshots) => {
+                let home = check_home(context, &mut planner, &visitor.home, &snapshots);
+                inspected.push((visitor, snapshots.source, home));
+            }
             Err(failure) => {
                 context.err(msg!("{}: {}", visitor.domu, failure.text()));
                 exits.push(failure.exit);
-                continue;
             }
-        };
-        match add_to_plan(context, &mut planner, &visitor.home, &snapshots) {
+        }
+    }
+
+    // Check each migration by itself, in their order. A host can have visitors while its own domUs
+    // are away. The visitors leave first, so their memory is free for the domUs that come home.
+    for (visitor, source, home) in inspected {
+        match planner.add_if_possible_alone(&source, vec![home]) {
             Ok(()) => {
                 exits.push(Exit::Done);
-                planned_sources.push(snapshots.source);
+                planner.count_memory_as_freed(&source);
             }
             Err(blocked) => {
                 print_objections(context, us, visitor, &blocked);
@@ -65,11 +71,7 @@ pub(super) fn check_migrations_home(
         }
     }
 
-    // Plan them together. A host can have visitors while its own domUs are away. The visitors can
-    // leave first, so their memory counts as free for the domUs that come home.
-    for source in &planned_sources {
-        planner.count_memory_as_freed(source);
-    }
+    // Plan them together.
     let plan = planner.plan();
     for visitor in visitors {
         let all_blocked = plan.blocked_domus.iter();
@@ -102,13 +104,13 @@ fn inspect_both_hosts(
     Ok(HomewardSnapshots { source, target })
 }
 
-/// Adds the migration to the plan, unless it would fail even if it were the only one.
-fn add_to_plan(
+/// Checks the home as the target of the migration.
+fn check_home(
     context: Context<'_>,
     planner: &mut Planner,
     home: &HostName,
     snapshots: &HomewardSnapshots,
-) -> Result<(), BlockedDomu> {
+) -> TargetOption {
     let migration = Migration {
         home: Some(home.clone()),
         ..Migration::to(home, Moment::from(context.system.now()))
@@ -118,7 +120,7 @@ fn add_to_plan(
     // when the home asks for it, which the checks of a migration do not cover.
     let refusal_of_source = precheck::refusal_to_send(&snapshots.source, home);
     home_as_target.objections.extend(refusal_of_source);
-    planner.add_if_possible_alone(&snapshots.source, vec![home_as_target])
+    home_as_target
 }
 
 fn print_objections(context: Context<'_>, us: &HostName, visitor: &Visitor, blocked: &BlockedDomu) {

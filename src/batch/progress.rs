@@ -118,7 +118,12 @@ impl<'a> BatchProgress<'a> {
                 sent_bytes,
                 memory_bytes,
                 ..
-            } => (worker.sent, worker.memory) = (sent_bytes, memory_bytes),
+            } => {
+                (worker.sent, worker.memory) = (sent_bytes, memory_bytes);
+                self.context
+                    .console
+                    .report_progress(&worker.domu, sent_bytes, memory_bytes);
+            }
             Event::HandedOver { .. } => worker.sent = worker.sent.max(worker.memory),
             event => worker.lines.extend(json::line_of_event(event)),
         }

@@ -17,7 +17,7 @@ use crate::core::exit::Exit;
 use crate::core::pause::MaxPause;
 use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
-use crate::host::store::domu_lock;
+use crate::host::store::{domu_lock, history};
 use crate::msg;
 use crate::system::{LockSignal, To, WorkerEvent};
 use std::collections::BTreeSet;
@@ -130,7 +130,7 @@ impl BatchRun<'_> {
             words.push("--cold".to_string());
         }
         words.extend(context.reason.map(|reason| format!("--reason={reason}")));
-        words.extend(context.common_options());
+        words.extend(history::worker_options(context));
         words
     }
 }

@@ -28,6 +28,12 @@ pub struct GlobalOptions {
     /// Toolstack to use [default: detect]
     #[arg(long, global = true, value_name = "xl|xm", value_parser = toolstack, help_heading = EVERYWHERE)]
     pub toolstack: Option<Toolstack>,
+    /// Another process runs this command for WHO, and has chosen this host for it
+    #[arg(long, global = true, hide = true, value_name = "WHO")]
+    pub requester: Option<String>,
+    /// The output is read on another host, in this language
+    #[arg(long, global = true, hide = true, value_name = "en|fr", value_parser = ["en", "fr"])]
+    pub remote_reader: Option<String>,
 }
 
 /// Why a value is refused. It stays a message on its way through clap, so it can be translated.

@@ -17,9 +17,9 @@ Examples:
 
 #[derive(Debug, Clone, Args)]
 pub struct StopArgs {
-    /// The domU
-    #[arg(value_parser = domu)]
-    pub domu: DomuName,
+    /// The domUs, one after the other
+    #[arg(value_name = "DOMU", required = true, value_parser = domu)]
+    pub domus: Vec<DomuName>,
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
@@ -39,9 +39,9 @@ Examples:
 
 #[derive(Debug, Clone, Args)]
 pub struct StartArgs {
-    /// The domU
-    #[arg(value_parser = domu)]
-    pub domu: DomuName,
+    /// The domUs, one after the other
+    #[arg(value_name = "DOMU", required = true, value_parser = domu)]
+    pub domus: Vec<DomuName>,
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,

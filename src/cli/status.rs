@@ -35,7 +35,8 @@ Exit codes:
 Examples:
   xen-migrate status
   xen-migrate status web mail --json
-  xen-migrate status ALL --fleet
+  xen-migrate status --fleet --problems
+  xen-migrate status --host dom0-beta -o wide
   xen-migrate status -H -o name
   xen-migrate status --notify /usr/local/sbin/mail-root";
 
@@ -77,7 +78,13 @@ pub struct StatusArgs {
     /// Ask all hosts: the peers, their peers, and so on
     #[arg(long)]
     pub fleet: bool,
-    /// wide: with DISKS and SINCE; name: names only; nagios: as a monitoring plugin
+    /// Leave out the domUs that are well
+    #[arg(long, conflicts_with = "json")]
+    pub problems: bool,
+    /// Like --fleet, for one host and its domUs
+    #[arg(long, value_name = "HOST", value_parser = host, conflicts_with = "notify")]
+    pub host: Option<HostName>,
+    /// wide, name (only names) or nagios (a plugin)
     #[arg(short, long, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Option<StatusFormat>,
     /// No header line
@@ -93,7 +100,7 @@ pub struct StatusArgs {
     #[arg(long, value_name = "PROGRAM")]
     pub notify: Option<String>,
     /// With --notify: also tell when a problem is over
-    #[arg(long, requires = "notify")]
+    #[arg(long, requires = "notify", hide_short_help = true)]
     pub resolved: bool,
     /// JSON output
     #[arg(long, conflicts_with_all = ["output", "no_header"])]
@@ -168,4 +175,18 @@ pub struct CheckArgs {
     /// JSON output
     #[arg(long)]
     pub json: bool,
+}
+
+impl CheckArgs {
+    /// Whether it checks named domUs for a person or as JSON, and replaces no config.
+    pub(crate) fn is_of_named_domus(&self) -> bool {
+        let has_names = !self.domus.is_empty() && self.domus.iter().all(|word| word != "ALL");
+        has_names && !self.replace_config && self.output.is_none()
+    }
+}
+
+impl StatusArgs {
+    pub(crate) fn asks_all_hosts(&self) -> bool {
+        self.fleet || self.host.is_some()
+    }
 }

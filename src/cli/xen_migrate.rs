@@ -17,6 +17,7 @@ use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::MaxPause;
+use crate::core::right_host::GuestVerb;
 use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;
@@ -61,6 +62,8 @@ Exit codes:
   6 partly failed";
 
 const FAILOVER_HELP: &str = "\
+With ALL --fleet, every surviving host starts its share of the dead one's domUs.
+
 Works at the domU's home and on its standby. Every host that could run it is
 asked first. Refused while one of them has it, while DRBD sees a Primary, and
 while its host still responds on the network: power that one off, and repeat.
@@ -71,7 +74,7 @@ The host then counts as dead until it answers: domUs start here without it.
 Examples:
   xen-migrate failover web --reason 'dom0-beta: unplugged' --dry-run
   xen-migrate failover web --reason 'dom0-beta: unplugged'
-  xen-migrate failover ALL --host dom0-beta --reason 'power supply burnt'";
+  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'";
 
 #[derive(Debug, Clone, Args)]
 pub struct FailoverArgs {
@@ -85,6 +88,9 @@ pub struct FailoverArgs {
     /// The dead host, with ALL
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub host: Option<HostName>,
+    /// With ALL: on all surviving hosts
+    #[arg(long, conflicts_with_all = ["share", "only_declare"])]
+    pub fleet: bool,
     /// With ALL: leave this domU out; may be repeated
     #[arg(long, value_name = "DOMU", value_parser = domu)]
     pub except: Vec<DomuName>,
@@ -98,20 +104,45 @@ pub struct FailoverArgs {
     #[arg(long)]
     pub dry_run: bool,
     /// With ALL: also start the domUs whose data here may be old
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub accept_old_data: bool,
     /// With ALL: take back that the host is dead, and start nothing
     #[arg(long, conflicts_with_all = ["dry_run", "except", "dead", "accept_old_data"])]
     pub not_dead: bool,
-    // `failover ALL` runs one process for each domU, and passes it these two hidden options.
+    // `failover ALL` runs one process for each domU, and passes it these hidden options.
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,
     /// Start it after the failover of this domU has ended: the order of ALL
     #[arg(long, hide = true, value_name = "DOMU", value_parser = domu)]
     pub after: Vec<DomuName>,
+    /// Do not log in to this host: it has just denied the key, and sshd punishes more attempts
+    #[arg(long, hide = true, value_name = "HOST", value_parser = host)]
+    pub denied_by: Vec<HostName>,
+    #[command(flatten)]
+    pub part: FailoverPart,
     #[command(flatten)]
     pub verbosity: Verbosity,
+}
+
+// `failover --fleet` runs a process with these hidden options for each part of its work.
+#[derive(Debug, Clone, Default, Args)]
+pub struct FailoverPart {
+    /// Start exactly these domUs, in this order
+    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "host")]
+    pub share: Vec<DomuName>,
+    /// Start nothing, and save that the hosts are dead
+    #[arg(long, hide = true, requires = "host", conflicts_with = "share")]
+    pub only_declare: bool,
+    /// Have that host do it
+    #[arg(long, hide = true, value_name = "HOST", value_parser = host)]
+    pub on: Option<HostName>,
+}
+
+impl FailoverPart {
+    pub(crate) fn is_part(&self) -> bool {
+        !self.share.is_empty() || self.only_declare
+    }
 }
 
 const INIT_HELP: &str = "\
@@ -174,7 +205,7 @@ pub struct RebalanceArgs {
     pub verbosity: Verbosity,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Debug, Clone, Subcommand)]
 pub enum XenMigrateVerb {
     /// Show where each domU runs
     #[command(after_help = STATUS_HELP)]
@@ -239,14 +270,33 @@ pub enum XenMigrateVerb {
     /// Propose the entries that migrate-tab.txt lacks
     #[command(after_help = INIT_HELP)]
     Init(InitArgs),
-    /// Create the migration key, and show how to install it on a peer
+    /// Create the migration keys, and install them on the hosts
     #[command(
-        after_help = "Examples:\n  xen-migrate setup dom0-beta\n  xen-migrate setup dom0-beta --install\n  xen-migrate setup dom0-delta --renamed-from dom0-alpha"
+        after_help = SETUP_HELP
     )]
     Setup(SetupArgs),
 }
 
 impl XenMigrateVerb {
+    /// The verb, if the command is about named domUs, and so works on any host.
+    pub(crate) fn guest_verb(&self) -> Option<GuestVerb> {
+        let is_by_name =
+            |which: &migrate::DomuSelection| !which.is_all() && which.except.is_empty();
+        Some(match self {
+            XenMigrateVerb::Start(_) => GuestVerb::Start,
+            XenMigrateVerb::Stop(_) => GuestVerb::Stop,
+            XenMigrateVerb::Migrate(args) if is_by_name(&args.which) && !args.shutdown => {
+                GuestVerb::Migrate
+            }
+            XenMigrateVerb::Reverse(args) if is_by_name(&args.which) && !args.evacuated => {
+                GuestVerb::Reverse
+            }
+            XenMigrateVerb::Check(args) if args.is_of_named_domus() => GuestVerb::Check,
+            XenMigrateVerb::History(args) if args.domu.is_some() => GuestVerb::History,
+            _ => return None,
+        })
+    }
+
     /// Checks what clap cannot.
     pub(crate) fn check_usage(&self) -> Result<(), Failure> {
         match self {
@@ -313,13 +363,27 @@ pub struct Migrate2Args {
     /// The Dom0 that this key belongs to; without it, the name it gives must have the address it comes from
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub peer: Option<HostName>,
+    /// That Dom0 may start, stop, migrate and fail over any domU here
+    #[arg(long)]
+    pub fleet: bool,
 }
+
+const SETUP_HELP: &str = "\
+ALL connects every host to every other, over root's own ssh from this one.
+Each host may then start, stop, migrate and fail over the domUs of all others.
+The key for a single HOST allows only what a migration needs.
+
+Examples:
+  xen-migrate setup ALL
+  xen-migrate setup ALL --install
+  xen-migrate setup dom0-beta --install
+  xen-migrate setup dom0-delta --renamed-from dom0-alpha";
 
 #[derive(Debug, Clone, Args)]
 pub struct SetupArgs {
-    /// The peer; with --renamed-from, the new name of a host
-    #[arg(value_parser = host)]
-    pub host: HostName,
+    /// The peer, or ALL for every host; with --renamed-from, the new name of a host
+    #[arg(value_name = "ALL|HOST", value_parser = all_or_host)]
+    pub which: HostArgument,
     /// Put the line into authorized_keys on the peer, over root's own ssh
     #[arg(long)]
     pub install: bool,
@@ -335,6 +399,22 @@ pub struct SetupArgs {
     /// HOST was called OLD: correct the state file and the key; type it on every host
     #[arg(long, value_name = "OLD", value_parser = host, conflicts_with_all = ["install", "from", "program", "key_type"])]
     pub renamed_from: Option<HostName>,
+    /// Do the step of setup ALL that standard input has
+    #[arg(long, hide = true)]
+    pub step: bool,
+}
+
+#[derive(Debug, Clone)]
+pub enum HostArgument {
+    All,
+    Host(HostName),
+}
+
+fn all_or_host(word: &str) -> Result<HostArgument, BadValue> {
+    match word {
+        "ALL" => Ok(HostArgument::All),
+        _ => host(word).map(HostArgument::Host),
+    }
 }
 
 fn check_to_ignore(word: &str) -> Result<Check, BadValue> {

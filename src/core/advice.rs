@@ -1,7 +1,7 @@
 //! What the user can do about a problem, printed on a line of its own.
 
 use crate::core::command::OwnCommand;
-use crate::core::message::{Message, ToMessage};
+use crate::core::message::{Message, MessagePart, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -35,13 +35,7 @@ impl Advice {
     }
 
     pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
-        let all = OwnCommand::FailoverAll {
-            host,
-            dead: &[],
-            except: &[],
-            reason: None,
-        };
-        all.as_fix_if(msg!("{} is dead", host))
+        OwnCommand::failover_fleet(host).as_fix_if(msg!("{} is dead", host))
     }
 
     /// The advice to restart a domU that runs although its disk is Secondary. Promoting the disk
@@ -74,6 +68,21 @@ impl Advice {
             host,
             name
         ))
+    }
+
+    /// The advice that a sentence of a message was made of, if it has a command and names no host.
+    pub(crate) fn of_sentence(sentence: &str, values: &[Message]) -> Option<Advice> {
+        let [MessagePart::Command(command)] = values.last()?.parts() else {
+            return None;
+        };
+        let command = command.clone();
+        match (sentence, values) {
+            ("Fix: {}", _) => Some(Advice::Fix(command)),
+            ("See: {}", _) => Some(Advice::See(command)),
+            ("Then: {}", _) => Some(Advice::Then(command)),
+            ("If {}: {}", [condition, _]) => Some(Advice::If(condition.clone(), command)),
+            _ => None,
+        }
     }
 
     /// The command to paste, if there is one.

@@ -14,6 +14,7 @@ pub(crate) enum OwnCommand<'a> {
     // Setting up.
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
+    SetupAll,
     /// `init` without `--write`.
     ProposeEntries,
     InitWrite,
@@ -71,6 +72,8 @@ pub(crate) enum OwnCommand<'a> {
         /// Further hosts, to name with `--dead`.
         dead: &'a [HostName],
         except: &'a [DomuName],
+        /// On all survivors.
+        fleet: bool,
         reason: Option<&'a str>,
     },
     NotDead(&'a HostName),
@@ -80,6 +83,17 @@ pub(crate) enum OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
+    /// The whole failover of a dead host, with the placeholder as its reason.
+    pub(crate) fn failover_fleet(host: &'a HostName) -> OwnCommand<'a> {
+        OwnCommand::FailoverAll {
+            host,
+            dead: &[],
+            except: &[],
+            fleet: true,
+            reason: None,
+        }
+    }
+
     /// `failover DOMU` without `--dead`, and with the placeholder as its reason.
     pub(crate) fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
         OwnCommand::Failover {
@@ -109,6 +123,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
             OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
+            OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
             OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
             OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),
             OwnCommand::MigrateAll => write!(f, "xen-migrate migrate ALL"),
@@ -132,9 +147,13 @@ impl fmt::Display for OwnCommand<'_> {
                 host,
                 dead,
                 except,
+                fleet,
                 reason,
             } => {
                 write!(f, "xen-migrate failover ALL --host {host}")?;
+                if *fleet {
+                    f.write_str(" --fleet")?;
+                }
                 write_each(f, "--dead", dead)?;
                 write_each(f, "--except", except)?;
                 write_reason(f, *reason)

@@ -9,6 +9,7 @@
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::notes::StopMark;
+use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -110,6 +111,9 @@ pub struct ListTransfer {
     /// The domUs for which an operator has said that the sender's config is the right one.
     #[serde(rename = "confirmed")]
     pub confirmed_domus: Vec<DomuName>,
+    /// What the sender remembers of all hosts, itself included. Releases before 0.5.0 ignore it.
+    #[serde(skip_serializing_if = "RememberedFleet::is_empty")]
+    pub fleet: RememberedFleet,
 }
 
 /// A standby's answer to a list: what it has not taken, and what it misses in the list.

@@ -168,6 +168,7 @@ pub mod plain_text;
 #[cfg(test)]
 pub(crate) mod property;
 pub mod protocol;
+pub mod remembered_fleet;
 pub(crate) mod rename;
 pub(crate) mod replication;
 pub mod right_host;

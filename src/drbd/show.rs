@@ -80,6 +80,28 @@ impl ShowOutput {
         self.section(resource).is_some()
     }
 
+    /// The names of the resource's peers that have `tiebreaker no`.
+    pub(crate) fn peers_that_break_no_tie(&self, resource: &str) -> Vec<&str> {
+        let mut names = Vec::new();
+        for connection in self
+            .section(resource)
+            .into_iter()
+            .flat_map(|it| it.subsections("connection"))
+        {
+            let mut disks = connection
+                .subsections("volume")
+                .flat_map(|volume| volume.subsections("disk"));
+            if disks.any(|disk| disk.value("peer-tiebreaker") == Some("no")) {
+                names.extend(
+                    connection
+                        .subsections("net")
+                        .find_map(|net| net.value("_name")),
+                );
+            }
+        }
+        names
+    }
+
     fn section(&self, resource: &str) -> Option<&Section> {
         self.0.iter().find(|s| s.words == ["resource", resource])
     }

@@ -1,7 +1,6 @@
 //! What a failover takes from the lists of domUs that the dead hosts had sent to their standbys:
 //! the start order, and warnings where a list and the configs disagree.
 
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
@@ -51,19 +50,10 @@ pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
 }
 
-/// Names the domUs that should run by the lists of the dead hosts, but for which neither this host
-/// nor another that has answered has a config. Returns whether there is such a domU.
-pub(super) fn report_domus_without_config(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    fleet: &Fleet,
-    dead: &[HostName],
-) -> bool {
-    let mut domus = fleet.wanted_domus_without_config(dead);
-    domus.retain(|domu| !args.except.contains(domu));
-    for domu in &domus {
-        let why = msg!("no config for it on this host");
+/// Names the domUs of the dead hosts for which no host that has answered has a config.
+pub(super) fn report_domus_without_config(context: Context<'_>, domus: &[DomuName]) {
+    for domu in domus {
+        let why = msg!("no host that answers has its config");
         context.err(msg!("{} may be down, and cannot be started: {}", domu, why));
     }
-    !domus.is_empty()
 }

@@ -5,7 +5,7 @@ use super::silence;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{Domu, Fleet, HostAnswer};
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
@@ -173,7 +173,12 @@ fn ask_hosts(
         }],
         // Even a login that is refused shows that a host is not dead.
         without_key: WithoutKey::ConnectAnyway,
-        earlier_failures: Vec::new(),
+        earlier_failures: args
+            .denied_by
+            .iter()
+            .map(HostAnswer::of_denied_key)
+            .collect(),
+        said_to_be_dead: args.dead.clone(),
     };
     let mut to_ask = args.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {

@@ -3,11 +3,13 @@
 //!
 //! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
 //! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.
+//! `fleet_wide/` has all survivors do that side by side.
 
 mod abandoned;
 mod by_lists;
 mod declare;
 mod facts;
+mod fleet_wide;
 mod one;
 mod overlooked;
 mod queue;
@@ -22,10 +24,9 @@ mod whole_host;
 use crate::cli::common;
 use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
-use crate::cli::xen_migrate::FailoverArgs;
+use crate::cli::xen_migrate::{FailoverArgs, FailoverPart};
 use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::command::REASON_PLACEHOLDER;
+use crate::core::command::{OwnCommand, REASON_PLACEHOLDER};
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
@@ -65,6 +66,10 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         ));
     }
     match (&args.which, &args.host) {
+        (DomuArgument::All, Some(dead)) if args.part.is_part() => {
+            fleet_wide::run_part(context, args, dead)
+        }
+        (DomuArgument::All, Some(dead)) if args.fleet => fleet_wide::run(context, args, dead),
         (DomuArgument::All, Some(dead)) => {
             whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
         }
@@ -76,6 +81,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         (DomuArgument::Domu(_), None) if !args.except.is_empty() => {
             usage(msg!("--except goes with ALL"))
         }
+        (DomuArgument::Domu(_), None) if args.fleet => usage(msg!("--fleet goes with ALL")),
         (DomuArgument::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
             // `failover ALL` runs a process for each domU, and marks it with this hidden option.
@@ -162,6 +168,9 @@ pub(crate) fn start_after_fencing(
         not_dead: false,
         only_up_to_date: true,
         after: vec![],
+        denied_by: vec![],
+        fleet: false,
+        part: FailoverPart::default(),
         verbosity: console.verbosity,
     };
     one::run(context, domu, &args, StartCause::Fenced)

@@ -144,7 +144,7 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
 
 /// The resources that a host mirrors with the dead ones. A `floating` resource has addresses
 /// instead of host names in drbd.conf, so its peer may be any host.
-fn resources_mirrored_with<'a>(
+pub(super) fn resources_mirrored_with<'a>(
     inventory: &'a Inventory,
     dead: &[HostName],
 ) -> Vec<&'a ResourceName> {

@@ -15,8 +15,8 @@
 //! The very first probe, by `failover ALL` itself, is not shared: a single failed connection must
 //! not be enough for a start.
 
-use crate::core::drbd::Role;
 use crate::core::drbd::links::resource_connected_to;
+use crate::core::drbd::{Replica, Role};
 use crate::core::failover::{FailoverPlan, is_recent_probe};
 use crate::core::fleet::Fleet;
 use crate::core::message::Message;
@@ -40,7 +40,7 @@ impl<'a> SharedProbes<'a> {
     /// another `failover ALL` then shares its probes already, and their results must be kept.
     pub(super) fn begin(
         system: &'a dyn System,
-        fleet: &Fleet,
+        replicas: &[Replica],
         hosts: &'a [HostName],
     ) -> Option<SharedProbes<'a>> {
         let lock = system
@@ -48,9 +48,7 @@ impl<'a> SharedProbes<'a> {
             .ok()?;
         // The file also tells the workers which disks were Primary before any of them promoted one.
         // `has_failed_handshake` needs that.
-        let primaries = fleet
-            .here
-            .replicas
+        let primaries = replicas
             .iter()
             .filter(|replica| replica.role == Role::Primary);
         let already_primary: Vec<ResourceName> =

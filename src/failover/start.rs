@@ -10,10 +10,11 @@ use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::{Advice, Note};
-use crate::core::autostart::boot_state::REBOOT_GRACE_SECONDS;
+use crate::core::autostart::boot_state::{REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
 use crate::core::fleet::DomuOnHost;
+use crate::core::names::join;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
@@ -92,10 +93,20 @@ pub(super) fn start(
         update_state_entry(session, entry, Action::WriteStateEntry(state_entry))?;
     }
     let claim = starter.claim(check);
-    Ok(match &mut queued {
+    let was_forced = claim.is_ok() && checked.relies_on_dead_hosts();
+    let result = match &mut queued {
         Some(queued) => starter.finish_in_turn(wanted, claim, queued),
         None => starter.finish(wanted, claim),
-    })
+    };
+    // Demoting the disks does not undo that they have gone on without the dead hosts.
+    if was_forced && !matches!(result.outcome, StartOutcome::Started(_)) {
+        context.err(msg!(
+            "Warning: the disks of {} were promoted. If {} is still running it, they have a split brain.",
+            domu,
+            join(&plan.dead_hosts, ", ")
+        ));
+    }
+    Ok(result)
 }
 
 fn cancelled() -> Failure {

@@ -1,17 +1,20 @@
-//! Advice for a command that has to be typed on another host, because the domU or its home is
-//! there.
+//! Commands that belong on another host, because the domU or its home is there: passes one on, or
+//! advises to type it there.
 //!
 //! The best advice needs the answers of the other hosts. They are asked only if a person has typed
 //! the command (`context.typed_command`). Otherwise there is simpler advice, or none.
 
 use super::ask_all;
 use crate::core::advice::{Advice, Note};
+use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::right_host::{CommandIntent, WayThroughHome};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
-use crate::host::store::domu_lists;
+use crate::host::store::{domu_lists, history};
+use crate::peer::PeerError;
+use crate::peer::RemoteHost;
 use crate::system::System;
 
 /// Asks the other hosts where the domU is, and tells where to type the command that has named it.
@@ -95,4 +98,18 @@ pub(crate) fn other_host_of_domu(
     // The host is the one that `status` would show, so there is none if it could only be guessed.
     let host = *seen_from_here.host_column().first()?;
     (*host != host_state.host).then(|| host.clone())
+}
+
+/// Has `host` run a command, whose output is shown here.
+pub(crate) fn pass_command(
+    context: Context<'_>,
+    us: &HostName,
+    host: &HostName,
+    words: Vec<String>,
+) -> CommandResult {
+    let peer = RemoteHost::new(context.system, us, host);
+    let ended = peer.run_command(context.console, words, history::requester(context));
+    ended
+        .map(Exit::from_code)
+        .map_err(PeerError::into_failure_of_change)
 }

@@ -65,6 +65,9 @@ pub struct Context<'a> {
     pub environment: &'a Environment,
     /// The peer that has sent the command, and prints its output.
     pub asked_by: Option<&'a HostName>,
+    /// Who wants the command, if another host has passed it here or it is a part of a larger one.
+    /// Such a command is not passed on.
+    pub requester: Option<&'a str>,
     /// With `--json`: prints an event.
     pub events: Option<&'a dyn Fn(&Event)>,
     /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
@@ -93,6 +96,7 @@ impl<'a> Context<'a> {
             path: None,
             environment,
             asked_by: None,
+            requester: None,
             events: None,
             deadline: None,
             wire: WireOptions::default(),

@@ -22,7 +22,9 @@ use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::{autostart_files, config_copies, domu_lists, domu_notes, status_file};
+use crate::host::store::{
+    autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
+};
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
 use crate::system::{System, quoted};
@@ -277,6 +279,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
         return Err(msg!("its last migration is not recovered"));
     }
     domu_lists::forget(system, domu)?;
+    remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.remove_entry(domu))?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.

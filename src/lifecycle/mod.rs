@@ -10,9 +10,10 @@ pub(crate) mod serve;
 pub(crate) mod start;
 pub(crate) mod stop;
 
+use crate::cli::common::Verbosity;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{DomuOnHost, Fleet};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
@@ -20,6 +21,7 @@ use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lock;
 use crate::migration::session;
+use crate::migration::{recover, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::{LockError, LockGuard};
 use crate::{fleet, msg};
@@ -93,6 +95,27 @@ impl LockedDomu {
             _ => Ok(locked),
         }
     }
+}
+
+/// Runs a command for one domU after the other, also after a failure, and combines the exit codes.
+fn for_each_domu(
+    context: Context<'_>,
+    domus: &[DomuName],
+    verbosity: Verbosity,
+    command: &dyn Fn(Context<'_>, &DomuName) -> CommandResult,
+) -> CommandResult {
+    let mut exits = Vec::new();
+    for domu in unique(domus) {
+        if !exits.is_empty() && context.should_stop() {
+            context.err(msg!("{}: cancelled", domu));
+            exits.push(Exit::Failed);
+            continue;
+        }
+        exits.push(verbosity::run_with(context, verbosity, &|context| {
+            command(context, domu)
+        })?);
+    }
+    Ok(recover::combined_exit(&exits))
 }
 
 /// Inspects the domU on this host again, after a change. Nothing is sent, but the purpose

@@ -20,7 +20,6 @@ use crate::host::context::Context;
 use crate::host::placement;
 use crate::lifecycle::LockedDomu;
 use crate::lifecycle::marks::{self, MarkingCommand};
-use crate::migration::verbosity;
 use crate::standby;
 use crate::start::single;
 use crate::system::To;
@@ -31,9 +30,7 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
         reason: args.reason.as_deref(),
         ..context
     };
-    verbosity::run_with(context, args.verbosity, &|context| {
-        start(context, &args.domu)
-    })
+    super::for_each_domu(context, &args.domus, args.verbosity, &start)
 }
 
 /// Makes sure that the domU runs, and records that it should. It is no error if it runs already,

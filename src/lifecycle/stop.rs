@@ -26,7 +26,7 @@ use crate::host::placement;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::marks::{self, MarkingCommand};
 use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy};
-use crate::migration::{self, session, verbosity};
+use crate::migration::{self, session};
 use crate::{fleet, msg};
 use std::time::Duration;
 
@@ -36,8 +36,8 @@ pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
         ..context
     };
     let timeout = args.timeout.unwrap_or(DEFAULT_TIMEOUT);
-    verbosity::run_with(context, args.verbosity, &|context| {
-        stop(context, &args.domu, timeout)
+    super::for_each_domu(context, &args.domus, args.verbosity, &|context, domu| {
+        stop(context, domu, timeout)
     })
 }
 

@@ -15,7 +15,9 @@ pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
 
-use crate::core::message::{Message, MessagePart, fill_placeholders};
+use crate::core::advice::Advice;
+use crate::core::message::{Message, MessagePart, ToMessage, fill_placeholders};
+use crate::core::names::HostName;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -26,6 +28,8 @@ pub const FRENCH: &str = include_str!("fr.po");
 #[derive(Debug, Default)]
 pub struct Language {
     french: bool,
+    /// This host, if the reader is on another. Advice then names it.
+    remote_host: Option<HostName>,
     /// The translations. They are parsed only when needed: most output of this program is for other
     /// programs.
     catalog: OnceLock<HashMap<String, String>>,
@@ -58,6 +62,7 @@ impl Language {
     pub const fn english() -> Language {
         Language {
             french: false,
+            remote_host: None,
             catalog: OnceLock::new(),
         }
     }
@@ -67,6 +72,25 @@ impl Language {
             french: true,
             ..Language::default()
         }
+    }
+
+    /// This language, for a person who reads on another host what `us` prints.
+    pub(crate) fn read_elsewhere(self, us: Option<&HostName>) -> Language {
+        Language {
+            remote_host: us.cloned(),
+            ..self
+        }
+    }
+
+    pub(crate) fn english_or_french(is_french: bool) -> Language {
+        Language {
+            french: is_french,
+            ..Language::default()
+        }
+    }
+
+    pub(crate) fn remote_host(&self) -> Option<&HostName> {
+        self.remote_host.as_ref()
     }
 
     pub(crate) fn is_english(&self) -> bool {
@@ -98,6 +122,12 @@ impl Language {
                 MessagePart::Plain(plain) => marking.plain(plain),
                 MessagePart::Command(command) => marking.command(command),
                 MessagePart::Sentence(sentence, values) => {
+                    if let Some(host) = &self.remote_host
+                        && let Some(advice) = Advice::of_sentence(sentence, values)
+                    {
+                        text += &self.render(&advice.on(host).to_message(), marking);
+                        continue;
+                    }
                     let values = values.iter().map(|value| self.render(value, marking));
                     fill_placeholders(&self.translate_sentence(sentence), values.collect())
                 }

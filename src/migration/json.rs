@@ -37,11 +37,8 @@ pub(crate) fn run(
         To::Machine => console.say(to, line),
         _ => print(&line_event(selection.single_domu(), to, line)),
     };
-    let language = if selection.french {
-        Language::french()
-    } else {
-        Language::english()
-    };
+    let language = Language::english_or_french(selection.french)
+        .read_elsewhere(console.language().remote_host());
     let exit = body(Context {
         console: &RedirectedConsole {
             console,

@@ -13,12 +13,15 @@ use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};
+use crate::host::store::domu_lists;
 use crate::migration::session::Session;
 use crate::msg;
+use crate::system::System;
 
 /// The hosts to which a domU of another home may migrate, for lack of a table entry. For a domU
 /// that is at home or has migrated here there are none, and this host is not even inspected.
@@ -108,4 +111,32 @@ fn end_takeover_if_home(session: &mut Session<'_>, target: &HostName) -> bool {
         save_or_warn(session.context, &change);
     }
     is_home
+}
+
+/// The other hosts that a visitor's entry names at its home, by the list that the home has sent.
+/// With these the domU can move on while its home is off.
+pub(crate) fn hosts_of_entry_at_home(
+    system: &dyn System,
+    us: &HostName,
+    entry: Option<&StateEntry>,
+) -> Vec<HostName> {
+    let Some(visit) = entry.filter(|entry| entry.state == MigrationState::Visiting) else {
+        return Vec::new();
+    };
+    let mut hosts = Vec::new();
+    for (sender, list) in domu_lists::all_received(system) {
+        let listed = list
+            .current_record(&visit.domu)
+            .and_then(|listed| listed.entry.as_ref());
+        if let Some(listed) = listed.filter(|_| sender.same_host(visit.home_for(us))) {
+            hosts.extend(
+                listed
+                    .hosts
+                    .iter()
+                    .filter(|host| !host.same_host(us))
+                    .cloned(),
+            );
+        }
+    }
+    hosts
 }

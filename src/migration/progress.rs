@@ -79,6 +79,10 @@ impl<'a> Progress<'a> {
                 memory_bytes: memory,
                 seconds: now.saturating_sub(self.copying_since).as_secs_f64(),
             });
+        } else {
+            self.context
+                .console
+                .report_progress(&self.domu, bytes, memory);
         }
     }
 

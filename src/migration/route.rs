@@ -12,12 +12,14 @@ use crate::core::migration::precheck::Objection;
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::right_host::WayThroughHome;
+use crate::core::similar::did_you_mean;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::migrate;
+use crate::migration::placement;
 use crate::msg;
 use crate::system::System;
 
@@ -28,11 +30,18 @@ pub(crate) fn find<'a>(
     here: &'a HostState,
     domu: &DomuName,
 ) -> Option<Route<'a>> {
+    let state_entry = here.status_file.state_entry(domu);
+    let mut other_hosts = here.fallback_hosts(system, domu);
+    other_hosts.extend(placement::hosts_of_entry_at_home(
+        system,
+        &here.host,
+        state_entry,
+    ));
     Route::of(
         &here.host,
         here.table.entry(domu),
-        here.status_file.state_entry(domu),
-        &here.fallback_hosts(system, domu),
+        state_entry,
+        &other_hosts,
     )
 }
 
@@ -118,7 +127,12 @@ fn advice_for_unlisted_target(
         return Advice::Do(msg!("{} is this host.", to));
     }
     if is_known_to_lack_disks(context.system, here, domu, to) {
-        return Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
+        let peers: Vec<_> = here.drbd.peer_names().collect();
+        let no_disk = Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
+        let is_peer = peers.iter().any(|peer| *peer == to.as_str());
+        return did_you_mean(to.as_str(), &peers)
+            .filter(|_| !is_peer)
+            .unwrap_or(no_disk);
     }
     // The table entry of a visiting domU is at its home. So the domU has to return there first, and
     // can then migrate to another host.
@@ -129,7 +143,7 @@ fn advice_for_unlisted_target(
         let home = state_entry.home_for(&here.host);
         let way = WayThroughHome {
             domu,
-            to: Some(to),
+            to,
             is_dry_run: flags.dry_run,
             is_cold: flags.cold,
         };

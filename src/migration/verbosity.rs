@@ -3,6 +3,7 @@
 use crate::cli::common::Verbosity;
 use crate::core::exit::CommandResult;
 use crate::core::message::Message;
+use crate::core::names::DomuName;
 use crate::host::context::Context;
 use crate::messages::Language;
 use crate::system::{Console, To};
@@ -50,6 +51,12 @@ impl Console for VerbosityFilter<'_> {
 
     fn language(&self) -> &Language {
         self.console.language()
+    }
+
+    fn report_progress(&self, domu: &DomuName, sent_bytes: u64, memory_bytes: u64) {
+        if !self.verbosity.quiet {
+            self.console.report_progress(domu, sent_bytes, memory_bytes);
+        }
     }
 
     fn is_interactive(&self) -> bool {

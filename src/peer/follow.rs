@@ -18,7 +18,6 @@ use crate::core::names::DomuName;
 use crate::core::protocol::{REFUSAL_PREFIX, Request, RequestKind, without_source_location};
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
-use std::time::Duration;
 
 impl RemoteHost<'_> {
     /// Runs the command on the peer, and returns its exit code. It asks for tagged lines, and
@@ -64,16 +63,7 @@ impl RemoteHost<'_> {
             // A signal does not end ssh: the migration would go on there, unseen.
             Flow::Continue
         };
-        // Try again after each delay, as long as the peer's sshd turns the connection away.
-        let mut output = self.system.watch(&call, &mut on_event);
-        for seconds in retry::RETRY_DELAY_SECONDS {
-            if !retry::is_turned_away(&output) {
-                break;
-            }
-            let _ = self.system.sleep(Duration::from_secs(seconds));
-            output = self.system.watch(&call, &mut on_event);
-        }
-        let answer = self.read_answer(output);
+        let answer = self.read_answer(retry::watch(self.system, &call, &mut on_event));
         let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
         // The failure is printed now, in this host's language. The reason of a refusal is not: it
         // is returned as the error.

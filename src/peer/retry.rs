@@ -1,6 +1,8 @@
 //! Repeats requests to peers whose sshd refuses connections for the moment.
 
 use crate::peer::ssh::SshFailure;
+use crate::system::Flow;
+use crate::system::ProgramEvent;
 use crate::system::{Call, CallError, ExitStatus, Output, SleepEnd, System};
 use std::time::Duration;
 
@@ -73,4 +75,21 @@ fn repeat(
         }
     }
     answers
+}
+
+/// Watches a long call, and makes it again as long as the peer's sshd turns the connection away.
+pub(super) fn watch(
+    system: &dyn System,
+    call: &Call,
+    on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
+) -> Result<Output, CallError> {
+    let mut output = system.watch(call, on_event);
+    for seconds in RETRY_DELAY_SECONDS {
+        if !is_turned_away(&output) {
+            break;
+        }
+        let _ = system.sleep(Duration::from_secs(seconds));
+        output = system.watch(call, on_event);
+    }
+    output
 }

@@ -2,8 +2,10 @@
 
 use crate::core::login::sshd::SshdSettings;
 use crate::core::names::HostName;
+use crate::peer::host_keys;
 use crate::peer::printable;
 use crate::peer::ssh::{self, SshFailure};
+use crate::system::Input;
 use crate::system::{Call, Output, System};
 use std::time::Duration;
 
@@ -15,19 +17,30 @@ const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
 /// The way by which root logs in to a peer.
 pub(crate) struct RootLogin<'a> {
     system: &'a dyn System,
-    peer: &'a HostName,
+    peer: HostName,
     /// Options of ssh that override where root's own config connects to. Usually there are none.
     route: Vec<String>,
+    /// The control socket of a connection for which a person has answered ssh's questions.
+    socket: Option<String>,
+}
+
+impl Drop for RootLogin<'_> {
+    fn drop(&mut self) {
+        if let Some(socket) = &self.socket {
+            ssh::close(self.system, socket, &self.peer);
+        }
+    }
 }
 
 impl<'a> RootLogin<'a> {
     /// Finds the way to the peer, by trying to log in. If root's own config leads nowhere, it takes
     /// the address and port from [`ssh::SSH_CONFIG`], so that they need not be in two files.
-    pub(crate) fn find_route(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
+    pub(crate) fn find_route(system: &'a dyn System, peer: &HostName) -> RootLogin<'a> {
         let mut login = RootLogin {
             system,
-            peer,
+            peer: peer.clone(),
             route: Vec::new(),
+            socket: None,
         };
         if let Some(route) = ssh::route(system, peer)
             && login.leads_nowhere()
@@ -46,22 +59,61 @@ impl<'a> RootLogin<'a> {
 
     /// The call for a shell command. ssh may ask for a password.
     pub(crate) fn call(&self, command: &str) -> Call {
-        self.call_with(&[], command)
+        self.call_with(&["-n"], command)
     }
 
     /// Runs a shell command, if root can log in without being asked anything.
     pub(crate) fn run_without_prompt(&self, command: &str) -> Option<Output> {
-        let call = self.call_with(&["-o", "BatchMode=yes"], command);
+        let call = self.call_with(&["-n", "-o", "BatchMode=yes"], command);
         self.system
             .run(&call.with_time_limit(Duration::from_secs(60)))
             .ok()
     }
 
+    /// The call for a command that reads `input`. ssh asks nothing.
+    pub(crate) fn call_with_input(&self, command: &str, input: Vec<u8>) -> Call {
+        let mut call = self.call_with(&["-o", "BatchMode=yes"], command);
+        call.stdin = Input::Bytes(input);
+        call.with_time_limit(Duration::from_secs(300))
+    }
+
+    /// Logs in at the terminal, where ssh may ask for a password or about a host key. Later calls
+    /// use that connection. The caller holds a lock, which has created the folder of the socket.
+    pub(crate) fn log_in_at_terminal(&mut self) -> bool {
+        let Some(socket) = ssh::new_socket(self.system) else {
+            return false;
+        };
+        self.route.push(format!(
+            "ControlPath=\"{}\"",
+            self.system.real_path(&socket)
+        ));
+        self.socket = Some(socket);
+        let options = ["-n", "-o", "ControlMaster=yes", "-o", "ControlPersist=30m"];
+        let mut call = self.call_with(&options, "true");
+        call.stdin = Input::Inherited;
+        let ended = self
+            .system
+            .run(&call.with_time_limit(Duration::from_secs(300)));
+        ended.is_ok_and(|output| output.is_success())
+    }
+
+    /// The host keys that root's own ssh has accepted for the peer.
+    pub(crate) fn accepted_host_keys(&self) -> Vec<String> {
+        let Ok(shown) = self.system.run(&self.call_with(&["-G"], "true")) else {
+            return Vec::new();
+        };
+        let route = ssh::SshRoute::of(&shown.stdout);
+        let name = route.name_in_known_hosts(&self.peer);
+        let files = route.known_hosts_files.iter();
+        files
+            .flat_map(|file| host_keys::known(self.system, file, &name))
+            .collect()
+    }
+
     fn call_with(&self, options: &[&str], command: &str) -> Call {
-        // No input, no terminal, and no forwarding of X11 or of the agent.
-        let mut words = vec!["-n", "-T", "-x", "-a", "-l", "root"];
-        words.extend(["-o", "ConnectTimeout=10"]);
-        words.extend(options);
+        // No terminal, and no forwarding of X11 or of the agent.
+        let mut words = options.to_vec();
+        words.extend(["-T", "-x", "-a", "-l", "root", "-o", "ConnectTimeout=10"]);
         for option in &self.route {
             words.extend(["-o", option]);
         }

@@ -14,16 +14,17 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::protocol::hex;
+use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
 use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
+use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::store::domu_lists;
-use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{System, To};
@@ -99,7 +100,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if standbys.is_empty() {
         return domu_lists::save_own(system, &own);
     }
-    let (list, texts) = build_list(system, &host_state, &own.list)?;
+    let (list, texts) = own_list::build(system, &host_state, &own.list)?;
     own.list = list;
     // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide
     // those of the domUs whose home it has become.
@@ -111,20 +112,6 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     deliver(system, &host_state, &standbys, &mut own, &texts, cause)?;
     // Now `own` also has the results of the deliveries.
     domu_lists::save_own(system, &own)
-}
-
-/// Builds the list that follows `previous`, with the texts of its configs. What `xl` has parsed is
-/// kept in a cache from one sync to the next.
-fn build_list(
-    system: &dyn System,
-    host_state: &HostState,
-    previous: &DomuList,
-) -> Result<(DomuList, ConfigTexts), Message> {
-    let reader = &host_state.config_reader;
-    reader.import_cache(parsed_configs::read(system, ConfigCache::Lists));
-    let (list, texts) = own_list::build(system, host_state, previous)?;
-    parsed_configs::save(system, ConfigCache::Lists, &reader.export_cache());
-    Ok((list, texts))
 }
 
 /// The hosts to send the list to.
@@ -187,9 +174,11 @@ fn deliver(
     cause: &SyncCause,
 ) -> Result<(), Message> {
     let now = Moment::from(system.now());
+    let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
+        transfer.fleet = fleet.clone();
         // The digest includes this host's name. A standby keeps the list under that name, so the
         // list must be sent again when it changes.
         let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;

@@ -1,30 +1,49 @@
 //! The hosts that were declared dead, below the table of `status` and in `--json`.
 
 use crate::core::command::OwnCommand;
+use crate::core::dead_host::DeadHost;
 use crate::core::file_error::printable;
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 use serde::Serialize;
 
-/// Prints a line for each host that counts as dead. `reader` is the host on which it is printed.
-pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostName) {
-    for dead in &inventory.dead_hosts {
+/// The most hosts that are named as having made a declaration.
+const MAX_NAMED_HOSTS: usize = 3;
+
+/// Prints a line for each host that counts as dead on some of these, with the first declaration.
+pub(super) fn print(context: Context<'_>, inventories: &[&Inventory]) {
+    let mut declarations: Vec<&DeadHost> =
+        inventories.iter().flat_map(|it| &it.dead_hosts).collect();
+    declarations.sort_by_key(|dead| dead.since);
+    let mut printed = Vec::new();
+    for dead in declarations {
+        if has_host(&printed, &dead.host) {
+            continue;
+        }
+        printed.push(dead.host.clone());
+        let mut declarers = inventories.to_vec();
+        declarers.retain(|inventory| inventory.has_declared_dead(&dead.host));
+        let declarers = match declarers.len() {
+            ..=MAX_NAMED_HOSTS => Message::plain(join(declarers.iter().map(|it| &it.host), ", ")),
+            count => msg!("{} hosts", count),
+        };
         let text = msg!(
             "{} counts as dead on {} since {}, by {}: {}",
             dead.host,
-            inventory.host,
+            declarers,
             context.console.format_time(dead.since),
             printable(&dead.declared_by),
             printable(&dead.reason)
         );
+        // This takes it back on all hosts.
         let take_back = OwnCommand::NotDead(&dead.host).as_fix_if(msg!("that is wrong"));
-        let advice = take_back.on(&inventory.host);
         context
             .console
-            .print_with_advice(To::Err, &text, &[advice.as_seen_from(reader)], 2);
+            .print_with_advice(To::Err, &text, &[take_back], 2);
     }
 }
 

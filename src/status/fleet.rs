@@ -4,12 +4,15 @@ use super::json;
 use super::missing_hosts::MissingHosts;
 use super::rehearsal;
 use super::report::ProblemReport;
+use super::report::ReportedFleet;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Severity;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location};
-use crate::core::names::DomuName;
+use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, HostAnswer, Location};
+use crate::core::names::{DomuName, HostName, join};
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -26,32 +29,53 @@ pub(super) fn run(
 ) -> CommandResult {
     let named = super::named_domus(&args.domus)?;
     let fleet = ask_and_confirm(context, &named)?;
-    let domus = fleet.domus_including(&named);
-    let missing = MissingHosts::new(context.system, &fleet, &domus);
-    *report = problems(&fleet, &domus, &missing);
-    // Also report what would stay down if one of the hosts died now.
-    let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
+    let all_domus = fleet.domus_including(&named);
+    let missing = MissingHosts::new(context.system, &fleet, &all_domus);
+    // Also find what would stay down if one of the hosts died now.
+    let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
+
+    let mut domus = all_domus.clone();
+    if let Some(host) = &args.host {
+        crate::fleet::check_host_name(&fleet, host)?;
+        domus.retain(|domu| runs_or_lives_on(domu, host));
+        rehearsal.keep_only(&Vec::from_iter(domus.iter().map(|domu| domu.name.clone())));
+    }
+    *report = problems(&fleet, &domus, &missing, args.host.as_ref());
     rehearsal::add_to_report(report, &rehearsal, &fleet);
+    if named.is_empty() {
+        add_hosts_not_included(report, &fleet, args.host.as_ref());
+    }
     if args.json {
         let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
         json::print_fleet(context, &fleet, &domus, &missing, risks)?;
     } else {
-        let lines: Vec<_> = domus.iter().map(StatusLine::of).collect();
+        let shown = domus
+            .iter()
+            .filter(|domu| !args.problems || !report.is_well(domu));
+        let line = |domu| StatusLine::in_fleet(domu, &rehearsal);
+        let lines: Vec<_> = shown.map(line).collect();
+        let mut inventories = fleet.inventories();
+        inventories.retain(|inventory| is_selected(&inventory.host, args.host.as_ref()));
         table::begin_screen(context, args);
         // If only unknown domUs were named, an empty table would say that there are none at all.
         if named.is_empty() || !domus.is_empty() {
             table::print(context, args, &lines);
-            table::print_unmanaged_domains(context, args, &fleet.inventories(), &domus);
+            table::print_unmanaged_domains(context, args, &inventories, &all_domus);
         }
-        for inventory in fleet.inventories() {
+        for inventory in &inventories {
             table::print_maintenance(context, inventory);
-            super::dead_hosts::print(context, inventory, &fleet.here.host);
         }
-        print_hosts_not_included(context, &fleet);
+        super::dead_hosts::print(context, &inventories);
+        if !named.is_empty() {
+            print_hosts_not_included(context, &fleet);
+        }
         report.print(context);
+        if named.is_empty() && args.host.is_none() {
+            super::summary::print(context, args, &fleet, &domus);
+        }
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
-    let is_known = |name: &DomuName| domus.iter().any(|domu| domu.name == *name);
+    let is_known = |name: &DomuName| all_domus.iter().any(|domu| domu.name == *name);
     Ok(if domus.iter().any(runs_twice) {
         // This code means that a person must look at the hosts.
         Exit::Undecided
@@ -62,6 +86,16 @@ pub(super) fn run(
     } else {
         report.exit_code(args)
     })
+}
+
+fn runs_or_lives_on(domu: &Domu<'_>, host: &HostName) -> bool {
+    let mut hosts = domu.host_column().into_iter().chain(domu.home());
+    hosts.any(|other| other.same_host(host))
+}
+
+/// Whether a host is to be shown. `only` is that of `--host`.
+fn is_selected(host: &HostName, only: Option<&HostName>) -> bool {
+    only.is_none_or(|only| only.same_host(host))
 }
 
 /// Asks all hosts, and asks them a second time if the answers look alarming.
@@ -95,8 +129,32 @@ fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     })
 }
 
-/// Names the hosts that only other hosts know and that gave no answer. They need not accept this
-/// host's key, so this is only a remark, and does not count as a problem.
+/// Reports the hosts that only other hosts know and that gave no answer. What could not be seen
+/// must not pass for being well.
+fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Option<&HostName>) {
+    for HostAnswer { host, answer } in &fleet.unrelated_hosts {
+        if let Err(no_answer) = answer
+            && is_selected(host, only)
+            && !fleet.has_answered(host)
+        {
+            let mut advice = Vec::new();
+            let domus = fleet.here.remembered.domus_on(host);
+            if !domus.is_empty() {
+                advice.push(Advice::Do(msg!(
+                    "These were running there: {}",
+                    join(domus, ", ")
+                )));
+            }
+            if !no_answer.is_silence() {
+                advice.push(OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other")));
+            }
+            report.add(host, Note::new(no_answer.describe(), advice));
+        }
+    }
+}
+
+/// Names those hosts for a command about named domUs. They have nothing to do with these, so it is
+/// only a remark.
 pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
     for stranger in &fleet.unrelated_hosts {
         if let Err(no_answer) = &stranger.answer {
@@ -107,11 +165,13 @@ pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
     }
 }
 
-/// The problems of the hosts, and then those of the domUs.
+/// The problems of the hosts, and then those of the domUs. With `only`, those of other hosts that
+/// have answered are left out.
 pub(super) fn problems<'a>(
     fleet: &Fleet,
     domus: &'a [Domu<'a>],
     missing: &MissingHosts<'_>,
+    only: Option<&HostName>,
 ) -> ProblemReport {
     let this_host = &fleet.here.host;
     let mut domu_problems = Vec::new();
@@ -124,10 +184,20 @@ pub(super) fn problems<'a>(
         domu_problems.extend(problems);
     }
     let mut report = ProblemReport::default();
+    let others = fleet.inventories().into_iter().skip(1);
+    report.fleet = Some(ReportedFleet {
+        reader: this_host.clone(),
+        others: others
+            .map(|it| (it.host.clone(), it.notifier.clone()))
+            .collect(),
+    });
     // This adds the states of the domUs, which decide how urgent their problems are.
     report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;
+        if !is_selected(host, only) {
+            continue;
+        }
         report.add_read_errors(host, &inventory.read_errors);
         // The host's current list of domUs is not at hand, so this goes by the other hosts' files.
         let current_list = None;

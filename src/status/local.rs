@@ -67,7 +67,10 @@ pub(super) fn run(
         // If only unknown domUs were named, the error below is enough, without an empty table.
         let are_all_unknown = known.is_empty() && !unknown.is_empty();
         if !are_all_unknown {
-            let lines: Vec<_> = known.iter().map(|domu| status_line(system, domu)).collect();
+            let shown = known
+                .iter()
+                .filter(|domu| !args.problems || !report.is_well(domu));
+            let lines: Vec<_> = shown.map(|domu| status_line(system, domu)).collect();
             table::print(context, args, &lines);
             table::print_unmanaged_domains(context, args, &[here], &domus);
         }
@@ -75,7 +78,7 @@ pub(super) fn run(
             console.print_with_advice(To::Err, &note.what, &note.advice, 2);
         }
         table::print_maintenance(context, here);
-        super::dead_hosts::print(context, here, reader);
+        super::dead_hosts::print(context, &[here]);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
             console.print_message(To::Err, &text);
         }

@@ -10,6 +10,7 @@ pub(crate) mod nagios;
 mod notify;
 mod rehearsal;
 mod report;
+mod summary;
 mod table;
 pub(crate) mod where_is;
 
@@ -48,7 +49,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
 
 /// Prints the status of this host or of the fleet once, and adds what is wrong to `report`.
 fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) -> CommandResult {
-    if args.fleet {
+    if args.asks_all_hosts() {
         fleet::run(context, args, report)
     } else {
         local::run(context, args, report)

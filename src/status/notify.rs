@@ -4,13 +4,18 @@
 //! To report each problem only once, a file keeps the *keys* of those that were reported. A key is
 //! `SUBJECT: TEXT` without its figures, and the *subject* is what the problem is about, such as a
 //! domU or a host.
+//!
+//! With `--fleet`, the hosts also agree on which of them tells ([`Notifier`]).
 
+use super::report::ReportedFleet;
 use crate::cli::status::StatusArgs;
 use crate::core::diagnostic::{Diagnostic, Severity};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DomuState, DrbdHealth};
+use crate::core::inventory::notifier::{Notifier, NotifyTurn};
 use crate::core::message::{Message, ToMessage};
 use crate::host::context::Context;
+use crate::host::store::notifier;
 use crate::msg;
 use crate::status::report::{DomuSummary, ProblemReport};
 use crate::system::{Call, To};
@@ -40,24 +45,59 @@ pub(super) fn notify(
     let before = String::from_utf8_lossy(&before).into_owned();
     let reported_keys: BTreeSet<&str> = before.lines().collect();
     let problems = report.problems.iter().chain(&report.outages);
-    let current: Vec<(String, String)> = problems.map(key_and_text).collect();
-    let mut news: Vec<String> = Vec::new();
-    for (key, text) in &current {
-        if !reported_keys.contains(key.as_str()) {
-            news.push(text.clone());
+    let current: Vec<String> = problems.map(key_of).collect();
+    // Without `--fleet`, or for named domUs, this host has nobody to agree with.
+    let is_of_all = args.domus.iter().all(|word| word == "ALL");
+    let fleet = report.fleet.as_ref().filter(|_| is_of_all);
+    let earlier = fleet.map(|_| notifier::read(system)).unwrap_or_default();
+    let mut current_notifier = Notifier::default();
+    let mut new_keys = BTreeSet::new();
+    let mut unresolved: Vec<String> = Vec::new();
+    for key in &current {
+        let shared = shared_key(key, fleet);
+        let is_new = !reported_keys.contains(key.as_str());
+        let turn = match fleet {
+            Some(fleet) if is_new => earlier.turn(&shared, &fleet.reader, &fleet.others),
+            _ if earlier.told_by_others.contains(&shared) => NotifyTurn::ToldByOther,
+            _ => NotifyTurn::Tell,
+        };
+        match turn {
+            NotifyTurn::Wait => {
+                let runs = earlier
+                    .waiting
+                    .get(&shared)
+                    .map_or(1, |runs| runs.saturating_add(1));
+                current_notifier.waiting.insert(shared, runs);
+                continue;
+            }
+            NotifyTurn::ToldByOther => current_notifier.told_by_others.insert(shared),
+            NotifyTurn::Tell => current_notifier.told.insert(shared),
+        };
+        if is_new && turn == NotifyTurn::Tell {
+            new_keys.insert(key);
         }
+        unresolved.push(key.clone());
     }
-    let mut unresolved: Vec<String> = current.iter().map(|(key, _)| key.clone()).collect();
+    let is_news = |problem: &Diagnostic| new_keys.contains(&key_of(problem));
+    let mut news: Vec<String> = report.by_cause(is_news).iter().map(text_of).collect();
+    news.extend(
+        report
+            .outages
+            .iter()
+            .filter(|outage| is_news(outage))
+            .map(text_of),
+    );
+
     if args.resolved {
         // Look at the problems that were reported before and are not found now.
         for line in before.lines() {
             let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
             let subject = subject_of_key(key);
+            if earlier.told_by_others.contains(&shared_key(key, fleet)) {
+                continue;
+            }
             // A problem that has turned into another one is not over.
-            if current
-                .iter()
-                .any(|(other, _)| subject_of_key(other) == subject)
-            {
+            if current.iter().any(|other| subject_of_key(other) == subject) {
                 continue;
             }
             if would_be_found(subject, args, report, result) {
@@ -73,6 +113,11 @@ pub(super) fn notify(
         && let Err(why) = run_program(context, program, &news)
     {
         return context.console.print_message(To::Err, &why);
+    }
+    if fleet.is_some()
+        && let Err(why) = notifier::save(system, current_notifier)
+    {
+        context.err(why);
     }
     let notified: String = unresolved.iter().map(|key| format!("{key}\n")).collect();
     if notified != before
@@ -142,19 +187,41 @@ fn lacks_a_peer(domu: &DomuSummary) -> bool {
     )
 }
 
-/// The key of a problem, and its text. The key has no times and figures, because they change
-/// while the problem stays the same.
-fn key_and_text(problem: &Diagnostic) -> (String, String) {
-    let one_line = |text: String| text.replace(|c: char| c.is_control(), " ");
-    let what = one_line(problem.note.what.english());
-    let key = format!("{}: {}", problem.subject, without_figures(&what));
-    let advice = problem
-        .note
-        .advice
-        .iter()
-        .map(|a| one_line(a.to_message().english()));
-    let advice: String = advice.map(|line| format!("\n  {line}")).collect();
-    (key, format!("{}: {what}{advice}", problem.subject))
+/// The key of a problem. It has no times and figures, because they change while the problem stays
+/// the same.
+fn key_of(problem: &Diagnostic) -> String {
+    format!(
+        "{}: {}",
+        problem.subject,
+        without_figures(&one_line(&problem.note.what))
+    )
+}
+
+/// The key as every host has it. One host says where a problem is that another calls its own, and
+/// each quotes its own error in brackets.
+fn shared_key(key: &str, fleet: Option<&ReportedFleet>) -> String {
+    let (subject, mut what) = key.split_once(": ").unwrap_or((key, ""));
+    for (host, _) in fleet.iter().flat_map(|fleet| &fleet.others) {
+        what = what.strip_prefix(&format!("{host}: ")).unwrap_or(what);
+    }
+    let what = what.split_once(" (").map_or(what, |(before, _)| before);
+    format!("{subject}: {what}")
+}
+
+fn text_of(problem: &Diagnostic) -> String {
+    let mut text = format!("{}: {}", problem.subject, one_line(&problem.note.what));
+    for advice in &problem.note.advice {
+        text += &format!(
+            "
+  {}",
+            one_line(&advice.to_message())
+        );
+    }
+    text
+}
+
+fn one_line(message: &Message) -> String {
+    message.english().replace(|c: char| c.is_control(), " ")
 }
 
 /// Removes the digits of numbers and times, and keeps those of names such as `xen1`.
@@ -190,7 +257,7 @@ mod tests {
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();
         report.add(Subject::Drbd, Note::new(Message::plain(what), None));
-        key_and_text(&report.problems[0]).0
+        key_of(&report.problems[0])
     }
 
     #[test]

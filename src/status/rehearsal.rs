@@ -50,7 +50,9 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
         .filter(|domu| domu.has_unanswered_disk_host);
     domus_with_problems.extend(with_silent_host.map(|domu| domu.name.clone()));
     for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
-        report.add(&risk.domu, risk.note(&fleet.here.host));
+        let note = risk.note(&fleet.here.host);
+        let cause = risk.cause(&note);
+        report.add_with_cause(&risk.domu, note, cause);
     }
     for risk in &rehearsal.restart_risks {
         report.add(&risk.domu, risk.note.clone());

@@ -3,18 +3,25 @@
 //! In this file, "the table" is the one that `status` prints, and `reader` is the host on which the
 //! advice is read: a command for any other host has to name that host.
 
+use std::collections::BTreeMap;
+
 use crate::cli::status::StatusArgs;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::exit::Exit;
-use crate::core::fleet::{Domu, DomuProblem, DomuState, DrbdHealth, Problem};
+use crate::core::fleet::{
+    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, join_by_cause,
+};
 use crate::core::inventory::HostProblem;
+use crate::core::inventory::notifier::Notifier;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 
 /// The problems that `status` has found, and the domUs of its table.
 #[derive(Default)]
@@ -23,11 +30,22 @@ pub(super) struct ProblemReport {
     pub problems: Vec<Diagnostic>,
     /// The indexes of the entries that one `rebalance` solves.
     solved_by_rebalance: Vec<usize>,
+    /// The causes of the entries that have one, by their indexes.
+    causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
+    /// The hosts that were asked. `None` without `--fleet`.
+    pub fleet: Option<ReportedFleet>,
     /// The domUs that are or may be down although no entry says so ([`Domu::unreported_outage`]).
     /// A person sees them in the table, so they are only for monitoring.
     pub outages: Vec<Diagnostic>,
     /// The domUs of the table.
     pub domus: Vec<DomuSummary>,
+}
+
+/// The hosts of a report on the whole fleet.
+pub(super) struct ReportedFleet {
+    pub reader: HostName,
+    /// Each other host that has answered, and what its `--notify` has done.
+    pub others: Vec<(HostName, Option<Notifier>)>,
 }
 
 /// The state of one domU of the table, for monitoring.
@@ -44,6 +62,42 @@ impl ProblemReport {
     pub(super) fn add(&mut self, subject: impl Into<Subject>, note: Note) {
         self.problems
             .push(Diagnostic::new(subject, Severity::Warning, note));
+    }
+
+    /// Like `add`, for a problem whose cause other domUs may have too.
+    pub(super) fn add_with_cause(&mut self, domu: &DomuName, note: Note, cause: Cause) {
+        self.causes.insert(self.problems.len(), (cause, None));
+        self.add(domu, note);
+    }
+
+    /// The problems that `is_wanted` accepts. For a fleet, those with one cause are joined.
+    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Diagnostic) -> bool) -> Vec<Diagnostic> {
+        let wanted = self
+            .problems
+            .iter()
+            .enumerate()
+            .filter(|(_, entry)| is_wanted(entry));
+        let Some(fleet) = &self.fleet else {
+            return wanted.map(|(_, entry)| entry.clone()).collect();
+        };
+        let with_cause = |(index, entry): (usize, &Diagnostic)| CausedProblem {
+            diagnostic: entry.clone(),
+            cause: self.causes.get(&index).cloned(),
+        };
+        join_by_cause(&Vec::from_iter(wanted.map(with_cause)), &fleet.reader)
+    }
+
+    /// Whether the domU does what it should, on disks that are replicated.
+    pub(super) fn is_well(&self, domu: &Domu<'_>) -> bool {
+        let is_at_rest = matches!(
+            domu.state(),
+            DomuState::Running | DomuState::Away | DomuState::Off
+        );
+        let has_problem = self
+            .problems
+            .iter()
+            .any(|entry| entry.subject.domu() == Some(&domu.name));
+        is_at_rest && !has_problem && domu.drbd_health().cell().color == Color::Green
     }
 
     pub(super) fn add_host_problem(
@@ -87,6 +141,8 @@ impl ProblemReport {
             if found.problem == Problem::StartedElsewhere {
                 self.solved_by_rebalance.push(self.problems.len());
             }
+            self.causes
+                .extend(found.cause().map(|cause| (self.problems.len(), cause)));
             self.problems.push(entry);
         }
     }
@@ -116,10 +172,12 @@ impl ProblemReport {
         }
         console.say(To::Err, "");
         // If `rebalance` solves several problems, it is advised once, in place of their own advice.
-        let wants_rebalance = self.solved_by_rebalance.len() > 1;
-        for (n, entry) in self.problems.iter().enumerate() {
+        // For a fleet they are joined already.
+        let wants_rebalance = self.fleet.is_none() && self.solved_by_rebalance.len() > 1;
+        let problems = self.by_cause(|_| true);
+        for (n, entry) in problems.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
-            let is_repeated = self.problems.get(n + 1).is_some_and(|next| {
+            let is_repeated = problems.get(n + 1).is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
             let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(&n);
@@ -129,14 +187,17 @@ impl ProblemReport {
                 &entry.note.advice
             };
             // The advice lines up with the text after "SUBJECT: ".
-            let indent = entry.subject.to_string().chars().count() + 2;
+            let indent = match entry.subject {
+                Subject::Domus(_) => ADVICE_INDENT,
+                _ => entry.subject.to_string().chars().count() + 2,
+            };
             console.print_with_advice(To::Err, &entry.headline(), advice, indent);
         }
         if wants_rebalance {
             let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
             console.print_message(To::Err, &advice.to_message());
         }
-        let count = match self.problems.len() {
+        let count = match problems.len() {
             1 => msg!("1 problem"),
             n => msg!("{} problems", n),
         };

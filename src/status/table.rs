@@ -2,9 +2,10 @@
 //! may read the table: `--help` promises that its columns do not change.
 
 use crate::cli::status::{StatusArgs, StatusFormat};
-use crate::core::fleet::Domu;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{Domu, DomuOnHost, Rehearsal};
 use crate::core::inventory::{Inventory, UnmanagedDomain};
-use crate::core::names::join;
+use crate::core::names::{HostName, join};
 use crate::core::table_cell::TableCell;
 use crate::host::context::Context;
 use crate::msg;
@@ -15,6 +16,8 @@ pub(super) struct StatusLine<'a> {
     domu: &'a Domu<'a>,
     pub state: TableCell,
     pub drbd: TableCell,
+    /// The host on which a failover would start the domU.
+    planned_host: Option<&'a HostName>,
 }
 
 impl<'a> StatusLine<'a> {
@@ -23,10 +26,55 @@ impl<'a> StatusLine<'a> {
             domu,
             state: domu.state().cell(),
             drbd: domu.drbd_health().cell(),
+            planned_host: None,
         }
     }
 
-    fn cells(&self, columns: Option<StatusFormat>) -> Vec<TableCell> {
+    pub(super) fn in_fleet(domu: &'a Domu<'a>, rehearsal: &'a Rehearsal) -> StatusLine<'a> {
+        StatusLine {
+            planned_host: rehearsal.planned_hosts.get(&domu.name),
+            ..StatusLine::of(domu)
+        }
+    }
+
+    /// The other hosts with the domU's disks. The one that a failover would choose comes first.
+    fn standbys(&self) -> Vec<&HostName> {
+        let mut hosts = Vec::from_iter(self.planned_host);
+        for on_host in &self.domu.hosts {
+            let links = on_host.links().filter(|link| !link.is_diskless);
+            hosts.extend(links.filter_map(DrbdLink::host));
+            if on_host.can_start() {
+                hosts.push(on_host.host);
+            }
+        }
+        let mut standbys: Vec<&HostName> = Vec::new();
+        for host in hosts {
+            let mut named = self
+                .domu
+                .host_column()
+                .into_iter()
+                .chain(standbys.iter().copied());
+            if !named.any(|other| other.same_host(host)) {
+                standbys.push(host);
+            }
+        }
+        standbys
+    }
+
+    /// The MiB that the domU has now, or else would need.
+    fn memory(&self) -> Option<u64> {
+        let domain = self.domu.current_host().and_then(DomuOnHost::domain);
+        let mut needs = self
+            .domu
+            .hosts
+            .iter()
+            .filter_map(|on| self.domu.start_needs_on(on.host));
+        domain
+            .map(|domain| domain.memory)
+            .or_else(|| needs.find_map(|needs| needs.memory))
+    }
+
+    fn cells(&self, args: &StatusArgs) -> Vec<TableCell> {
         let domu = self.domu;
         let mut cells = vec![
             TableCell::plain(&domu.name),
@@ -35,7 +83,7 @@ impl<'a> StatusLine<'a> {
             TableCell::or_dash(domu.home()),
             self.drbd.clone(),
         ];
-        if columns == Some(StatusFormat::Wide) {
+        if args.output == Some(StatusFormat::Wide) {
             cells.push(TableCell::or_dash(
                 domu.state_entry().map(|entry| entry.since),
             ));
@@ -44,6 +92,12 @@ impl<'a> StatusLine<'a> {
                 disks.map(|(_, disk)| disk.replica.describe()),
                 ", ",
             ));
+            if args.asks_all_hosts() {
+                cells.extend([
+                    list_cell(self.standbys(), ","),
+                    TableCell::or_dash(self.memory()),
+                ]);
+            }
         }
         cells
     }
@@ -94,10 +148,14 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
         ];
         if args.output == Some(StatusFormat::Wide) {
             header.extend([msg!("SINCE"), msg!("DISKS")]);
+            // These come last, so that the released columns keep their places.
+            if args.asks_all_hosts() {
+                header.extend([msg!("STANDBYS"), msg!("MEMORY")]);
+            }
         }
         rows.push(header.into_iter().map(TableCell::plain).collect());
     }
-    rows.extend(lines.iter().map(|line| line.cells(args.output)));
+    rows.extend(lines.iter().map(|line| line.cells(args)));
     let wraps_last_column = false;
     console.print_table(
         &rows,

@@ -29,7 +29,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
         if domu.is_none() {
             super::fleet::print_hosts_not_included(context, &fleet);
         }
-        super::fleet::problems(&fleet, &domus, &missing).print(context);
+        super::fleet::problems(&fleet, &domus, &missing, None).print(context);
     }
     Ok(exit_code(domu, &fleet))
 }

@@ -2,6 +2,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::message::{Message, ToMessage};
+use crate::core::names::DomuName;
 use crate::core::status_file::Moment;
 use crate::core::table_cell::{Color, TableCell};
 use crate::messages::{Language, layout};
@@ -34,6 +35,10 @@ pub trait Console {
     fn draw_target(&self) -> ProgressDrawTarget {
         ProgressDrawTarget::hidden()
     }
+
+    /// Tells how much of a domU's memory has been sent. This is for a console whose reader is on
+    /// another host, and draws the bars there.
+    fn report_progress(&self, _domu: &DomuName, _sent_bytes: u64, _memory_bytes: u64) {}
 
     /// Writes a message in the person's language.
     fn print_message(&self, to: To, message: &Message) {
@@ -207,6 +212,10 @@ impl Console for RedirectedConsole<'_> {
 
     fn draw_target(&self) -> ProgressDrawTarget {
         self.console.draw_target()
+    }
+
+    fn report_progress(&self, domu: &DomuName, sent_bytes: u64, memory_bytes: u64) {
+        self.console.report_progress(domu, sent_bytes, memory_bytes);
     }
 }
 

@@ -20,6 +20,7 @@ mod refusals;
 mod replicas;
 mod reports;
 mod results;
+mod scattered;
 mod service;
 mod shared;
 mod site;
@@ -65,6 +66,9 @@ fn main() {
         }));
         trials.push(unshrunk(format!("chores-{seed}"), move || {
             chores::play(seed)
+        }));
+        trials.push(unshrunk(format!("scattered-{seed}"), move || {
+            scattered::play(seed)
         }));
     }
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);

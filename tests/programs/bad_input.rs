@@ -78,6 +78,12 @@ fn state_of(lab: &Lab) -> Vec<String> {
         }
     }
     flatten("", &fleet, &mut lines);
+    // Whatever looks at a host may fill its caches.
+    let caches = [
+        "/run/xen-migrate/configs/",
+        "/var/lib/xen-migrate/fleet.json",
+    ];
+    lines.retain(|line| !caches.iter().any(|path| line.contains(path)));
     lines
 }
 

@@ -67,7 +67,9 @@ fn the_failover_of_a_host_grows_linearly() {
 /// How many configs the toolstacks have parsed so far.
 fn configs_read(lab: &Lab) -> u64 {
     let journal = lab.journal();
-    journal.matches("xl create -n").count() as u64
+    // Each is parsed, and then saved in the cache.
+    let saved = journal.matches("/run/xen-migrate/configs/").count();
+    (journal.matches("xl create -n").count() + saved) as u64
 }
 
 /// All peers are asked at the same time. The journal says how many programs run in parallel.

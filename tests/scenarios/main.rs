@@ -136,6 +136,8 @@ fn lines_fit_a_terminal() -> Result<(), Failed> {
                 time = match line.split_once("$ ").map_or("", |(_, command)| command) {
                     command if command.contains("--json") || command.contains("--metrics") => None,
                     command if command.contains("-o nagios") => None,
+                    // The wide table is asked for to have all columns.
+                    command if command.contains("--fleet -o wide") => None,
                     command if command.starts_with("xen-migrate ") => Some("2026-01-01T00:00:00Z"),
                     command if command.starts_with("xen-drbd-auto ") => Some("17:46"),
                     _ => None,

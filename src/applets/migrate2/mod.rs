@@ -10,12 +10,14 @@
 //! * [`snapshots`] shows domUs to the peer.
 //! * [`steps`] does the steps of a migration that the peer controls.
 //! * [`finish`] cleans up after a migration to this host.
+//! * [`passed_command`] runs a command that was typed on the peer.
 //!
 //! An `Err` from any of them is sent to the peer as a refusal. `docs/security.md` lists what a peer
 //! may ask for.
 
 mod finish;
 mod identify;
+mod passed_command;
 mod snapshots;
 mod steps;
 
@@ -26,6 +28,7 @@ use self::steps::run_actions;
 use crate::cli::xen_migrate::Migrate2Args;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit};
+use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::{self, BadRequest, REFUSAL_PREFIX, RequestKind};
@@ -95,7 +98,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         asked_by: peer.as_ref(),
         ..context
     };
-    match answer(context, request.kind) {
+    match answer(context, console, args, request.kind) {
         // Print no answer after a stream: its standard output belongs to xl.
         Ok(Answer::Ended(code)) if is_stream => code,
         Ok(answer) => {
@@ -141,15 +144,20 @@ fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
     // A config may contain passwords.
     let shown = protocol::without_config(&request.to_string());
     let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
-    // A request that brings a list is not logged here, but later, and only if the list has changed.
-    if request.kind != RequestKind::TakeList {
+    // These are logged later: a list only if it has changed, and a command in its own words.
+    if !matches!(request.kind, RequestKind::TakeList | RequestKind::Run(_)) {
         system.log(&format!("migrate2: {who} asks: {shown}"));
     }
 }
 
 /// Answers a request of `context.asked_by`. Only `Receive` may come from an unknown peer, because a
 /// plain `xl migrate` sends it without a name.
-fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message> {
+fn answer(
+    context: Context<'_>,
+    own_console: &dyn Console,
+    key: &Migrate2Args,
+    request: RequestKind,
+) -> Result<Answer, Message> {
     let system = context.system;
     Ok(match (request, context.asked_by) {
         (
@@ -181,9 +189,19 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Details(inquiry), Some(peer)) => {
             Answer::Details(details::answer_inquiry(system, &inquiry, peer))
         }
-        (RequestKind::Inventory(scope), Some(peer)) => Answer::Survey(Box::new(
-            fleet::full_inventory(context, &scope, Some(peer))?,
-        )),
+        (RequestKind::Inventory(scope), Some(peer)) => Answer::Survey(Box::new(Inventory {
+            accepts_commands: key.fleet,
+            ..fleet::full_inventory(context, &scope, Some(peer))?
+        })),
+        (RequestKind::Run(_) | RequestKind::Cancel { .. }, Some(peer)) if !key.fleet => {
+            return Err(msg!("the key of {} may not run commands here", peer));
+        }
+        (RequestKind::Run(command), Some(peer)) => {
+            Answer::Ended(passed_command::run(context, own_console, peer, &command)?)
+        }
+        (RequestKind::Cancel { id }, Some(peer)) => {
+            Answer::Ended(passed_command::cancel(system, peer, id).code())
+        }
         (RequestKind::Probe { hosts }, Some(_)) => Answer::Probed(peers::reachability(
             system,
             &hostname::host(system)?,

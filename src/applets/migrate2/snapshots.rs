@@ -5,10 +5,8 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::generations;
-use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::host::store::parsed_configs::{self, ConfigCache};
-use crate::system::System;
 
 /// The full snapshot of a domU on this host. `resources` are those that the peer says it has. This
 /// also notes the signs of life that DRBD shows, which end the declaration that a peer is dead.
@@ -52,12 +50,7 @@ pub(super) fn inspect_several(
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let system = context.system;
     let may_be_for_start = domus.len() == 1;
-    let host_state = inspect_host(context)?;
-    let host_state = if may_be_for_start {
-        prefetch_with_cached_configs(system, host_state)
-    } else {
-        host_state.prefetch_for_many_domus(system)
-    };
+    let host_state = inspect_host(context)?.prefetch_for_many_domus(system);
     let mut snapshots = Vec::new();
     for (domu, resources) in domus {
         snapshots.push(host_state.snapshot(system, domu, resources, SnapshotPurpose::General)?);
@@ -71,19 +64,4 @@ pub(super) fn inspect_several(
         host_state.add_facts_for_start(system, &mut snapshots[0]);
     }
     Ok(snapshots)
-}
-
-/// Reads all configs and DRBD options, like [`HostState::prefetch_for_many_domus`], but keeps the
-/// parsed configs for the next request. A peer that boots asks about one domU after the other, and
-/// must not make the toolstack read all configs each time.
-fn prefetch_with_cached_configs(system: &dyn System, host_state: HostState) -> HostState {
-    let cached = parsed_configs::read(system, ConfigCache::Peers);
-    host_state.config_reader.import_cache(cached);
-    let host_state = host_state.prefetch_for_many_domus(system);
-    parsed_configs::save(
-        system,
-        ConfigCache::Peers,
-        &host_state.config_reader.export_cache(),
-    );
-    host_state
 }

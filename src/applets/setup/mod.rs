@@ -5,15 +5,20 @@
 //! addresses and only to run `migrate2`. Without `--install` it is printed for the operator to add.
 //! With `--install` it is added over root's own ssh login ([`on_peer`]), and the peer's key is
 //! installed here as well ([`way_back`]).
+//!
+//! `setup ALL` is in [`all_hosts`].
 
+mod all_hosts;
 mod key;
 mod on_peer;
+mod steps;
 mod way_back;
 
 use crate::applets::{ping, rename};
-use crate::cli::xen_migrate::{self, SetupArgs};
+use crate::cli::xen_migrate::{self, HostArgument, SetupArgs};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::login::key_lines::key_line;
 use crate::core::login::{self, LoginObstacle};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join};
@@ -31,7 +36,7 @@ const PROGRAM: &str = "/usr/local/bin/xen-migrate";
 
 /// The program in the forced command on the peer: `--program`, or the path on this host, because
 /// both are usually installed alike.
-fn program_on_peer(args: &SetupArgs) -> String {
+fn program_on_peer(args: &PeerSetup) -> String {
     args.program.clone().unwrap_or_else(program_here)
 }
 
@@ -54,7 +59,7 @@ fn link_beside_executable() -> Option<String> {
 }
 
 /// This command, for a person to repeat it.
-fn command_to_repeat(args: &SetupArgs) -> String {
+fn command_to_repeat(args: &PeerSetup) -> String {
     let mut command = OwnCommand::Setup(args.host.as_str()).to_string();
     for (option, value) in [("from", &args.from), ("program", &args.program)] {
         if let Some(value) = value {
@@ -64,18 +69,39 @@ fn command_to_repeat(args: &SetupArgs) -> String {
     command
 }
 
-/// Makes sure that there is a key and tries it on the peer. What follows depends on the answer.
-/// With `--renamed-from`, it handles the renaming of a host instead.
+/// The arguments of `setup` for one peer.
+struct PeerSetup {
+    host: HostName,
+    install: bool,
+    from: Option<String>,
+    program: Option<String>,
+    key_type: String,
+}
+
 pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
-    if let Some(old) = &args.renamed_from {
-        return rename::run(
-            context,
-            HostRename {
-                old,
-                new: &args.host,
-            },
-        );
+    match (&args.which, &args.renamed_from) {
+        (HostArgument::Host(new), Some(old)) => rename::run(context, HostRename { old, new }),
+        (HostArgument::Host(host), None) => {
+            let args = PeerSetup {
+                host: host.clone(),
+                install: args.install,
+                from: args.from.clone(),
+                program: args.program.clone(),
+                key_type: args.key_type.clone(),
+            };
+            set_up_peer(context, &args)
+        }
+        (HostArgument::All, None) if args.step => steps::serve(context),
+        (HostArgument::All, None) if args.from.is_none() => all_hosts::run(context, args),
+        (HostArgument::All, _) => {
+            let text = msg!("--from and --renamed-from go with one host, not with ALL");
+            Err(Failure::new(Exit::Usage, text))
+        }
     }
+}
+
+/// Makes sure that there is a key and tries it on the peer. What follows depends on the answer.
+fn set_up_peer(context: Context<'_>, args: &PeerSetup) -> CommandResult {
     let (system, peer) = (context.system, &args.host);
     let us = ping::own_name_distinct_from(system, peer)?;
     // The duplicate of the state file names this host. With it, a state file that is later copied
@@ -102,7 +128,7 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 
 /// Reports a key that works already. With `--install` it also installs the peer's key here, which
 /// may still be missing.
-fn report_working_key(context: Context<'_>, args: &SetupArgs, us: &HostName) -> CommandResult {
+fn report_working_key(context: Context<'_>, args: &PeerSetup, us: &HostName) -> CommandResult {
     let peer = &args.host;
     let text = msg!("Key already installed on {}.", peer);
     context.console.print_message(To::Out, &text);
@@ -121,7 +147,7 @@ fn report_working_key(context: Context<'_>, args: &SetupArgs, us: &HostName) -> 
 /// Installs and tests the keys for both directions.
 fn install(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     us: &HostName,
     public_key: &str,
 ) -> CommandResult {
@@ -144,7 +170,7 @@ fn install(
 /// This host's line for authorized_keys on the peer.
 fn line_for_peer(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     us: &HostName,
     public_key: &str,
 ) -> CommandResult<String> {
@@ -152,10 +178,7 @@ fn line_for_peer(
         Some(addresses) => addresses.clone(),
         None => our_addresses(context, &args.host)?,
     };
-    let command = format!("{} migrate2 --peer {us}", program_on_peer(args));
-    Ok(format!(
-        "from=\"{from}\",restrict,command=\"{command}\" {public_key}"
-    ))
+    Ok(key_line(&from, &program_on_peer(args), us, public_key))
 }
 
 /// The addresses from which this host connects to the peer, separated by commas for `from=`.
@@ -179,7 +202,7 @@ fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String>
 /// failure with which the command ends.
 fn print_manual_steps(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     us: &HostName,
     line: &str,
     error: &PeerError,

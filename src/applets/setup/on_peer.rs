@@ -1,9 +1,9 @@
 //! The first half of `setup --install`: adds this host's key to authorized_keys on the peer. The
 //! second half, `way_back`, adds the peer's key here.
 
+use super::PeerSetup;
 use super::command_to_repeat;
 use crate::applets::send_stream::SSH_ERROR;
-use crate::cli::xen_migrate::SetupArgs;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -33,7 +33,7 @@ const LOGIN_TIME_LIMIT: Duration = Duration::from_secs(300);
 /// our standard streams, which leaves only its exit code to tell the result.
 pub(super) fn install(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     root: &RootLogin<'_>,
     line: &str,
     public_key: &str,

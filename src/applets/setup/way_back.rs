@@ -5,10 +5,12 @@
 //! `xen-migrate setup` on the peer, which prints a line for `authorized_keys`. That line is rebuilt
 //! from its harmless parts, added to the file here, and tested with `xen-migrate ping` on the peer.
 
+use super::PeerSetup;
 use super::{program_here, program_on_peer};
-use crate::cli::xen_migrate::{SetupArgs, addresses};
+use crate::cli::xen_migrate::addresses;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::login::key_lines::key_line;
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -34,7 +36,7 @@ enum PeerKeyError {
 /// Installs the peer's key, or prints what is left to do.
 pub(super) fn install(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     root_login: &RootLogin<'_>,
     us: &HostName,
 ) {
@@ -92,7 +94,7 @@ fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Not
 /// already.
 fn install_key_of_peer(
     context: Context<'_>,
-    args: &SetupArgs,
+    args: &PeerSetup,
     root_login: &RootLogin<'_>,
     us: &HostName,
 ) -> Result<(), PeerKeyError> {
@@ -112,9 +114,7 @@ fn install_key_of_peer(
         .lines()
         .find_map(|line| rebuild_authorized_line(line, peer));
     let line = line.ok_or(PeerKeyError::PeerCommandFailed)?;
-    // The file may be a symbolic link, which sshd follows. Write to its target, to keep the link.
-    let file = system.resolve(Path::new(AUTHORIZED_KEYS));
-    let file = file.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string());
+    let file = authorized_keys_path(system);
     let head_of_new_file = "";
     add_lines(system, &file, head_of_new_file, std::slice::from_ref(&line))
         .map_err(PeerKeyError::NotWritten)?;
@@ -140,7 +140,7 @@ fn send_host_key(system: &dyn System, root_login: &RootLogin<'_>, us: &HostName)
 
 /// Splits a public key, such as `ssh-ed25519 AAAA… comment`, into its type and the key itself.
 /// `None` if they have a character that may be special to a shell or to sshd.
-fn plain_key(public: &str) -> Option<(&str, &str)> {
+pub(super) fn plain_key(public: &str) -> Option<(&str, &str)> {
     let mut words = public.split_whitespace();
     let (kind, key) = (words.next()?, words.next()?);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "+/=-".contains(c);
@@ -159,12 +159,15 @@ fn rebuild_authorized_line(line: &str, peer: &HostName) -> Option<String> {
     let (_, name) = command.rsplit_once(" --peer ")?;
     let name: HostName = name.parse().ok()?;
     let (kind, key) = plain_key(public)?;
-    let program = program_here();
-    name.same_host(peer).then(|| {
-        format!(
-            "from=\"{from}\",restrict,command=\"{program} migrate2 --peer {name}\" {kind} {key} xen-migrate@{name}"
-        )
-    })
+    let public_key = format!("{kind} {key} xen-migrate@{name}");
+    name.same_host(peer)
+        .then(|| key_line(&from, &program_here(), &name, &public_key))
+}
+
+/// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
+pub(super) fn authorized_keys_path(system: &dyn System) -> String {
+    let target = system.resolve(Path::new(AUTHORIZED_KEYS));
+    target.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string())
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@
 //!    those that are held back ([`select_visitors`]).
 //! 4. *Repair* connected replicas that disagree, which those resyncs can leave behind. That is done
 //!    by `recover` too ([`domus_to_repair`]).
-//! 5. Migrate the visitors.
+//! 5. Migrate the visitors, first those that make room for others ([`order`]).
 //!
 //! The operator is asked at most once. The exit code combines those of all domUs, and of the hosts
 //! that have not answered.
 
+mod order;
 mod recoveries;
 mod visitors;
 
@@ -40,6 +41,9 @@ use visitors::{VisitorSelection, away_from_home, select_visitors};
 
 /// Without any name, [`fleet::ask_all`] asks about all domUs.
 const ALL_DOMUS: &[DomuName] = &[];
+
+/// How often the hosts are searched for what needs `recover`.
+const MAX_RECOVERY_ROUNDS: usize = 4;
 
 /// Whether the operator still has to be asked before anything is changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,21 +97,46 @@ fn recover_and_migrate(
     context: Context<'_>,
     us: &HostName,
     args: &RebalanceArgs,
-    to_recover: Vec<RecoveryTask>,
+    mut to_recover: Vec<RecoveryTask>,
 ) -> CommandResult {
     if !args.yes {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
     let mut recovered = Vec::new();
-    for RecoveryTask { domu, host } in to_recover {
-        if context.should_stop() {
-            return Ok(Exit::Failed);
+    let mut rounds = 0;
+    loop {
+        let earlier_count = recovered.len();
+        for RecoveryTask { domu, host } in to_recover {
+            if context.should_stop() {
+                return Ok(Exit::Failed);
+            }
+            let exit = recover_on(context, us, &domu, &host);
+            recovered.push((domu, exit));
         }
-        let exit = recover_on(context, us, &domu, &host);
-        recovered.push((domu, exit));
+        let fleet = wait_for_resyncs(context, args)?;
+
+        // A recovery on one host can be what that on another was waiting for.
+        rounds += 1;
+        to_recover = domus_to_recover(context, &fleet, args);
+        to_recover
+            .retain(|task| recovered[earlier_count..].contains(&(task.domu.clone(), Exit::Done)));
+        if to_recover.is_empty() || rounds == MAX_RECOVERY_ROUNDS {
+            let exit =
+                repair_and_migrate(context, &fleet, args, RebalanceConsent::Given, &recovered)?;
+            return Ok(counting_recoveries(exit, &recovered));
+        }
     }
-    let fleet = wait_for_resyncs(context, args)?;
-    repair_and_migrate(context, &fleet, args, RebalanceConsent::Given, &recovered)
+}
+
+/// The exit code of the whole command. That of the migrations may promise that nothing was changed.
+fn counting_recoveries(exit: Exit, recovered: &[(DomuName, Exit)]) -> Exit {
+    let has_ended_with = |wanted: &[Exit]| recovered.iter().any(|(_, exit)| wanted.contains(exit));
+    match exit {
+        Exit::Done | Exit::Failed | Exit::Undecided | Exit::PartlyFailed => exit,
+        _ if has_ended_with(&[Exit::Done, Exit::PartlyFailed]) => Exit::PartlyFailed,
+        _ if has_ended_with(&[Exit::Failed]) => Exit::Failed,
+        _ => exit,
+    }
 }
 
 /// Runs `recover` for the domU on `host`, and prints its failure, if any.
@@ -165,6 +194,7 @@ fn repair_and_migrate(
         visitors,
         held_back,
     } = select_visitors(context, fleet, args, &managed_domus, recovered);
+    let visitors = order::making_room_first(fleet, visitors);
     let is_any_held_back = !held_back.is_empty();
     exits.extend(held_back);
     let repairs = domus_to_repair(fleet, args, &managed_domus);

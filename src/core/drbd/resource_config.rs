@@ -90,6 +90,12 @@ impl ResourceConfig {
                 .all(|peer| peer.diskless || !peer.has_no_vote)
     }
 
+    /// Whether the peer that has these hosts votes here, or breaks a tie.
+    pub(crate) fn is_helped_to_quorum_by(&self, hosts: &[HostName]) -> bool {
+        let mut peers = hosts.iter().filter_map(|host| self.peer_on(host));
+        peers.all(|peer| !peer.has_no_vote && !peer.breaks_no_tie)
+    }
+
     /// Whether the peer that has these hosts counts for the quorum here.
     pub(crate) fn counts_vote_of(&self, hosts: &[HostName]) -> bool {
         let mut peers = hosts.iter().filter_map(|host| self.peer_on(host));
@@ -243,6 +249,9 @@ pub struct ConfiguredPeer {
     /// Releases before 0.5.0 do not tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_vote: bool,
+    /// The peer is diskless and has `tiebreaker no`, as the kernel shows since DRBD 9.3.1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub breaks_no_tie: bool,
     /// The `after-sb` policies of the connection to it.
     #[serde(default, skip_serializing_if = "SplitBrainPolicies::is_default")]
     pub policies: SplitBrainPolicies,

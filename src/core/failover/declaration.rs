@@ -130,7 +130,10 @@ impl Declaration {
                 self.interrupted_migrations
                     .push((domu.name.clone(), runner.host.clone()));
             }
-            self.take_over_running_domu(fleet, domu, runner);
+            // The runner takes that only from a host that has to do with the domU.
+            if domu.here().has_more_than_table_entry() {
+                self.take_over_running_domu(fleet, domu, runner);
+            }
         }
         self.add_other_absent_hosts(fleet, domu);
         self.add_survivors_to_notify(fleet, domu);

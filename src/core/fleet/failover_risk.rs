@@ -7,6 +7,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::fleet::{Cause, RoomPlan};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::network::LostUplink;
@@ -210,6 +211,11 @@ impl FailoverObstacle {
 }
 
 impl FailoverRisk {
+    /// The cause, which other domUs can have too. `note` is that of this risk.
+    pub(crate) fn cause(&self, note: &Note) -> Cause {
+        Cause::FailoverObstacle(Note::new(self.obstacle.describe(), note.advice.clone()))
+    }
+
     /// The warning, with advice for a person on the host `reader`. The caller puts the domU's name
     /// before its text.
     pub(crate) fn note(&self, reader: &HostName) -> Note {
@@ -288,6 +294,26 @@ impl FailoverRisk {
 }
 
 impl MemoryShortage {
+    /// The shortage, if the plan for the death of a host leaves a domU without room.
+    pub(super) fn of(dying_host: &HostName, plan: &RoomPlan) -> Option<MemoryShortage> {
+        let left_out = &plan.without_room;
+        let needed = left_out.iter().map(|request| request.hosts[0].1);
+        let mut remaining_mib = Vec::from_iter(plan.left_free.clone());
+        remaining_mib.retain(|(host, _)| {
+            let mut wanted = left_out.iter().flat_map(|request| &request.hosts);
+            wanted.any(|(wanted, _)| wanted == host)
+        });
+        (!left_out.is_empty()).then(|| MemoryShortage {
+            dying_host: dying_host.clone(),
+            domus: left_out
+                .iter()
+                .map(|request| request.domu.clone())
+                .collect(),
+            needed_mib: needed.fold(0, u64::saturating_add),
+            remaining_mib,
+        })
+    }
+
     /// The warning. The caller puts the name of the dying host before its text.
     pub(crate) fn note(&self) -> Note {
         let standbys = self.remaining_mib.iter();

@@ -13,6 +13,7 @@
 //! `same_host`. `==` is only for the name that a host gives itself in its inventory.
 
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::{Message, ToMessage};
@@ -65,8 +66,10 @@ pub enum NoAnswerKind {
     /// The host's name has no address, and is similar to that of a known host. There is probably no
     /// such host, so this counts neither as silence nor as a sign of life.
     Mistyped,
-    /// Something has responded: it refused the login, gave an error, or is another host.
+    /// Something has responded: it gave an error, or is another host.
     Responded,
+    /// Its sshd has denied the migration key.
+    KeyDenied,
     /// The host was not contacted, because this host has no migration key.
     NoKey,
 }
@@ -161,6 +164,22 @@ impl Fleet {
         self.unanswered_hosts().filter(|(host, no_answer)| {
             no_answer.may_have_responded() || self.here.resource_connected_to(host).is_some()
         })
+    }
+
+    /// Whether another host has answered that this one may pass commands to it.
+    pub(crate) fn accepts_commands(&self, host: &HostName) -> bool {
+        self.inventory_of(host)
+            .is_some_and(|inventory| inventory.accepts_commands)
+    }
+
+    pub(crate) fn hosts_that_deny_the_key(&self) -> Vec<HostName> {
+        let asked = self.others.iter().chain(&self.unrelated_hosts);
+        asked
+            .filter(
+                |other| matches!(&other.answer, Err(why) if why.kind == NoAnswerKind::KeyDenied),
+            )
+            .map(|other| other.host.clone())
+            .collect()
     }
 
     pub(crate) fn have_all_answered(&self) -> bool {
@@ -292,6 +311,20 @@ fn wrong_host(host: HostName, detail: String) -> HostAnswer {
     }
 }
 
+impl HostAnswer {
+    /// For a host that has just denied the key of another process of this command.
+    pub(crate) fn of_denied_key(host: &HostName) -> HostAnswer {
+        HostAnswer {
+            host: host.clone(),
+            answer: Err(NoAnswer {
+                kind: NoAnswerKind::KeyDenied,
+                detail: "it denies the migration key".to_string(),
+                advice: Some(OwnCommand::Setup(host.as_str()).as_fix()),
+            }),
+        }
+    }
+}
+
 impl NoAnswer {
     /// Whether nothing came back, so the host may be down.
     pub(crate) fn is_silence(&self) -> bool {
@@ -311,7 +344,11 @@ impl NoAnswer {
 
     /// Whether the host has responded, or might have if it had been contacted.
     pub(crate) fn may_have_responded(&self) -> bool {
-        matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
+        self.has_responded() || self.kind == NoAnswerKind::NoKey
+    }
+
+    pub(crate) fn has_responded(&self) -> bool {
+        matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::KeyDenied)
     }
 
     pub(crate) fn in_one_line(&self) -> String {

@@ -22,6 +22,7 @@
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
+//! | which problems have one cause | [`Cause`] | `causes.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
@@ -34,6 +35,7 @@
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
 
+mod causes;
 mod dependents;
 mod diagnosis;
 mod disk_diagnosis;
@@ -70,6 +72,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use causes::{Cause, CausedProblem, join_by_cause};
 pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
 pub(crate) use diagnosis::running_twice_warning;
 pub use domu::Domu;
@@ -81,7 +84,7 @@ pub(crate) use location::Location;
 pub use namesakes::Namesake;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
-pub(crate) use orphans::Orphans;
+pub(crate) use orphans::{Orphans, PlanLimits, RoomPlan};
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;

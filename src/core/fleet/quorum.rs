@@ -50,7 +50,7 @@ impl DiskOnHost<'_> {
         for link in self
             .links
             .iter()
-            .filter(|link| file.counts_vote_of(&link.hosts))
+            .filter(|link| file.is_helped_to_quorum_by(&link.hosts))
         {
             let stays = link.is_connected() && !link.leads_to(dead);
             votes.add(link.is_diskless, stays);

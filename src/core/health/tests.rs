@@ -59,6 +59,9 @@ fn no_answer(text: &str, advice: Option<&str>) -> NoAnswer {
 
 fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
+        remembered: Default::default(),
+        accepts_commands: false,
+        notifier: None,
         marks: Default::default(),
         damaged_marks: Default::default(),
         received_lists: Default::default(),

@@ -46,6 +46,9 @@ impl Inventory {
             may_go_down: _,
             bridges: _,
             capacity: _,
+            remembered: _,
+            accepts_commands: _,
+            notifier: _,
         } = more;
 
         // These are about domUs, so no two parts have the same item.

@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod damage;
 mod links;
 mod merge;
+pub mod notifier;
 pub mod xendomains;
 
 pub(crate) use links::hosts_that_may_have_domus;
@@ -27,11 +28,13 @@ use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
+use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::xendomains::XendomainsSnapshot;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::notes::{StopMark, Takeover};
+use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{Moment, StateEntry};
 use crate::core::storage::{DiskSnapshot, DiskUser};
@@ -174,6 +177,16 @@ pub struct Inventory {
     /// 0.4.0 do not send it, and an answer with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<StartCapacity>,
+    /// What the host remembers of all hosts. It is sent only with all domUs, and since 0.5.0.
+    #[serde(default, skip_serializing_if = "RememberedFleet::is_empty")]
+    #[serde(rename = "fleet")]
+    pub remembered: RememberedFleet,
+    /// The key of the host that has asked may pass commands to this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_commands: bool,
+    /// What `status --fleet --notify` has reported there. `None`: it has not run lately.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notifier: Option<Notifier>,
     /// The facts for `check`. `None`: they were not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,

@@ -6,6 +6,7 @@
 //! The end of the file has advice for related mistakes: a wrong port, a host that is called by the
 //! name of another network, and old keys in authorized_keys.
 
+pub(crate) mod key_lines;
 pub(crate) mod sshd;
 pub(crate) mod trace;
 
@@ -237,7 +238,8 @@ fn migration_key(line: &str) -> Option<(HostName, &str)> {
         return None;
     }
     let (_, rest) = line.split_once(" --peer ")?;
-    let (peer, type_and_key) = rest.split_once("\" ")?;
+    let (arguments, type_and_key) = rest.split_once("\" ")?;
+    let peer = arguments.split(' ').next()?;
     let key = type_and_key.split_whitespace().nth(1)?;
     Some((peer.parse().ok()?, key))
 }

@@ -22,7 +22,7 @@ pub(crate) struct Route<'a> {
     pub hosts: Vec<HostName>,
     /// The domU's entry in the table. `None` for a visitor that can only go back.
     pub entry: Option<&'a TableEntry>,
-    /// For a visitor: its home, and the host that it came from. For a domU that was taken over: its
+    /// For a visitor: its home, the host that it came from, and those of its entry at home. For a domU that was taken over: its
     /// home, and the other hosts with its disks. Empty for a domU at home.
     way_back: Vec<HostName>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Route<'a> {
 impl<'a> Route<'a> {
     /// The route of a domU, from its entries in the table and in the state file. `None`: it has
     /// nowhere to go. `fallback_hosts` are for a domU that was taken over: its home, and then the
-    /// other hosts with its disks.
+    /// other hosts with its disks. For a visitor they are those of its entry at home.
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,

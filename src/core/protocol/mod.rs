@@ -23,6 +23,7 @@ mod encoding;
 mod error_texts;
 pub(crate) mod lifecycle;
 mod parsing;
+mod passed_command;
 mod receive;
 mod writing;
 
@@ -33,6 +34,7 @@ pub(crate) use error_texts::{
     REFUSAL_PREFIX, STOPPED_AS_ASKED, is_not_understood, without_config, without_source_location,
 };
 pub use parsing::parse;
+pub use passed_command::PassedCommand;
 pub(crate) use receive::start_of_receive_request;
 pub(crate) use writing::scope_word;
 
@@ -43,12 +45,12 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::Inquiry;
 
-/// The longest request without a config.
+/// The longest request without a config or a command.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
 
-/// The longest request with a config in it ([`RequestKind::TakeConfigInRequest`]). Linux limits an argument
-/// of a program to 128 KiB.
-const MAX_REQUEST_BYTES_WITH_CONFIG: usize = 100_000;
+/// The longest request with a config or a command in it. Linux limits an argument of a program to
+/// 128 KiB.
+const MAX_REQUEST_BYTES_WITH_TEXT: usize = 100_000;
 
 /// The most hosts in one [`RequestKind::Probe`].
 const MAX_PROBED_HOSTS: usize = 16;
@@ -143,6 +145,10 @@ pub enum RequestKind {
         domu: DomuName,
         request: LifecycleRequest,
     },
+    /// Run a command as if it were typed here. Only a key with `--fleet` may ask for that.
+    Run(PassedCommand),
+    /// Stop the command of a `Run` with this id, as Ctrl-C does.
+    Cancel { id: u64 },
     /// Run the receiving side of `xl migrate`.
     Receive {
         /// The domU that is sent. `None`: a plain `xl migrate`, which does not say.

@@ -1,11 +1,12 @@
 //! Reads a request. The text comes from another host, so whatever does not fit is refused.
 
+use super::PassedCommand;
 use super::details::parse_inquiry;
 use super::encoding::decode_hex;
 use super::error_texts::{BadRequest, without_config};
 use super::receive::{checked_xl_arguments, parse_receive};
 use super::{
-    MAX_ACTIONS_PER_REQUEST, MAX_PROBED_HOSTS, MAX_REQUEST_BYTES, MAX_REQUEST_BYTES_WITH_CONFIG,
+    MAX_ACTIONS_PER_REQUEST, MAX_PROBED_HOSTS, MAX_REQUEST_BYTES, MAX_REQUEST_BYTES_WITH_TEXT,
     Request, RequestKind, TAGGED_LINES_OPTION,
 };
 use crate::core::absence::SurvivorView;
@@ -28,9 +29,9 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
             without_config(text).chars().take(120).collect::<String>()
         ))
     };
-    // Only the verb `keep` has a config among its words.
-    let longest = if text.contains(" keep ") {
-        MAX_REQUEST_BYTES_WITH_CONFIG
+    // The verb `keep` has a config among its words, and `run` a command.
+    let longest = if text.contains(" keep ") || text.contains(" run ") {
+        MAX_REQUEST_BYTES_WITH_TEXT
     } else {
         MAX_REQUEST_BYTES
     };
@@ -105,6 +106,8 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("hear", [_, ..]) if words.len() <= MAX_PROBED_HOSTS => {
             parse_each(words).map(|hosts| RequestKind::Probe { hosts })
         }
+        ("run", [command]) => PassedCommand::from_request_word(command).map(RequestKind::Run),
+        ("cancel", [id]) => id.parse().ok().map(|id| RequestKind::Cancel { id }),
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
         ("absences", [_, ..]) => {
             let absences = words

@@ -62,6 +62,8 @@ impl fmt::Display for Request {
             RequestKind::Recover { domu } => format!("recover {domu}"),
             RequestKind::TakeConfigInRequest { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
+            RequestKind::Run(command) => format!("run {}", command.to_request_word()),
+            RequestKind::Cancel { id } => format!("cancel {id}"),
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),
             // A plain `xl migrate` sends no version and no `from=`.

@@ -15,8 +15,10 @@
 //!   shows it as Primary. `location.host()` names it.
 //! * `host_column`: the host that `status` would show, which may be only the likeliest one.
 
+mod passing;
 mod through_home;
 
+pub(crate) use passing::{GuestVerb, LocalTraces};
 pub(crate) use through_home::WayThroughHome;
 
 use crate::core::advice::{Advice, Note};
@@ -24,8 +26,8 @@ use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::placement::Keeper;
 use crate::msg;
-use through_home::must_go_home;
 
 /// A command about domUs that a person has typed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,10 +37,6 @@ pub struct TypedCommand {
     pub(crate) intent: CommandIntent,
     /// The names that it gives as domUs. In `migrate web beta`, the last one is really a host.
     pub(crate) domus: Vec<DomuName>,
-    /// The host after `--to`.
-    pub(crate) to: Option<HostName>,
-    pub(crate) is_dry_run: bool,
-    pub(crate) is_cold: bool,
 }
 
 /// What a command wants with a domU, as far as that decides where it is typed.
@@ -46,8 +44,6 @@ pub struct TypedCommand {
 pub(crate) enum CommandIntent {
     /// The command acts on the running domain.
     NeedsRunningDomain,
-    /// `migrate`, which acts on the running domain, and needs a route from its host to the target.
-    Migrate,
     /// The command needs the domU's entry in the table.
     NeedsTableEntry,
     /// A start, which needs the domU's entry and its config.
@@ -70,7 +66,7 @@ impl TypedCommand {
     /// `all_domus` has all domUs of the command that some host knows, including `domu`.
     pub(crate) fn redirection(&self, domu: &Domu<'_>, all_domus: &[Domu<'_>]) -> Option<Note> {
         let this_host = domu.here().host;
-        let right_host = self.right_host_for(domu);
+        let right_host = right_host_for(self.intent, domu);
         if right_host == Some(this_host) {
             return None;
         }
@@ -89,21 +85,6 @@ impl TypedCommand {
         }
         let advice = self.advice(right_host, domu, all_domus);
         Some(Note::new(whereabouts(domu)?, advice))
-    }
-
-    /// The host that is up, and on which the command works for this domU.
-    fn right_host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
-        let running_host = match domu.current_host() {
-            Some(current) => Some(current.host),
-            None if domu.is_shown_running_by_drbd() => domu.location.host(),
-            None => None,
-        };
-        let home = answering_home(domu).map(|on| on.host);
-        match self.intent {
-            CommandIntent::NeedsRunningDomain | CommandIntent::Migrate => running_host.or(home),
-            CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(running_host),
-            CommandIntent::Reverse | CommandIntent::Failover => home,
-        }
     }
 
     /// What to type instead. `right_host` is `None` if no suitable host is known to be up.
@@ -129,21 +110,18 @@ impl TypedCommand {
             return Some(migrate.as_fix_if(msg!("it should run here")).on(right_host));
         }
         // The command can be repeated on another host only if all its domUs belong there.
-        let belongs_there = |other: &Domu<'_>| self.right_host_for(other) == Some(right_host);
+        let belongs_there =
+            |other: &Domu<'_>| right_host_for(self.intent, other) == Some(right_host);
         if !all_domus.iter().all(belongs_there) {
             return Some(show_fleet);
         }
-        let instead = self.advice_instead_of_repeating(domu, all_domus);
+        let instead = self.advice_instead_of_repeating(domu);
         Some(instead.unwrap_or_else(|| self.as_typed().as_fix().on(right_host)))
     }
 
     /// The advice for the cases in which it may not be enough to type the same command on the right
     /// host. `None` in all other cases, and if the domU's home has not answered.
-    fn advice_instead_of_repeating(
-        &self,
-        domu: &Domu<'_>,
-        all_domus: &[Domu<'_>],
-    ) -> Option<Advice> {
+    fn advice_instead_of_repeating(&self, domu: &Domu<'_>) -> Option<Advice> {
         let home = answering_home(domu)?;
         match self.intent {
             // If the home is in maintenance, the advice adds that this has to end first.
@@ -152,35 +130,28 @@ impl TypedCommand {
             CommandIntent::Start if !home.has_config && domu.current_host().is_none() => {
                 Some(home.how_to_start(&domu.name))
             }
-            // A visitor may have no direct route to the target.
-            CommandIntent::Migrate => {
-                let to = self.migration_target(all_domus);
-                if !must_go_home(domu.current_host()?, to.as_ref()) {
-                    return None;
-                }
-                let way = WayThroughHome {
-                    domu: &domu.name,
-                    to: to.as_ref(),
-                    is_dry_run: self.is_dry_run,
-                    is_cold: self.is_cold,
-                };
-                Some(way.advice(home))
-            }
             _ => None,
         }
     }
+}
 
-    /// The host to which `migrate` was told to send the domUs. `None` if the command names none.
-    fn migration_target(&self, all_domus: &[Domu<'_>]) -> Option<HostName> {
-        let last_name = self.domus.last()?;
-        if self.to.is_some() {
-            return self.to.clone();
-        }
-        // Without `--to`, the last name is the target if no domU has it, as in `migrate web beta`.
-        if all_domus.iter().any(|domu| domu.name == *last_name) {
-            return None;
-        }
-        last_name.as_str().parse().ok()
+/// The host that is up, and on which a command works for this domU.
+fn right_host_for<'d>(intent: CommandIntent, domu: &'d Domu<'_>) -> Option<&'d HostName> {
+    let running_host = match domu.current_host() {
+        Some(current) => Some(current.host),
+        None if domu.is_shown_running_by_drbd() => domu.location.host(),
+        None => None,
+    };
+    let home = answering_home(domu).map(|on| on.host);
+    // While the home is dead, the host that has taken the domU over stands in for it.
+    let keeper = match &domu.placement.keeper {
+        Keeper::TakeoverHost(host) => domu.on(host).map(|on| on.host),
+        Keeper::Home | Keeper::VisitedHost(_) => None,
+    };
+    match intent {
+        CommandIntent::NeedsRunningDomain => running_host.or(home).or(keeper),
+        CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(running_host).or(keeper),
+        CommandIntent::Reverse | CommandIntent::Failover => home,
     }
 }
 

@@ -6,43 +6,14 @@ use crate::core::command::OwnCommand;
 use crate::core::fleet::DomuOnHost;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::similar::did_you_mean;
-use crate::core::status_file::MigrationState;
 use crate::msg;
 
-/// Whether the domU is a visitor that its `current` host would not send to `to`, so that it has to
-/// go home first.
-///
-/// A host sends a visitor back to where it came from, to its home, or to a host of the domU's entry
-/// in its own table. Without such an entry, the command must name the target.
-pub(super) fn must_go_home(current: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
-    let Some(visit) = current
-        .state_entry
-        .filter(|entry| entry.state == MigrationState::Visiting)
-    else {
-        return false;
-    };
-    let has_table_entry = current.table_hosts.is_some();
-    let Some(to) = to else {
-        return !has_table_entry;
-    };
-    // The domU is on the target already, so there is no way to find.
-    if to.same_host(current.host) {
-        return false;
-    }
-    let came_from = &visit.host;
-    let home = visit.home_for(current.host);
-    let has_route = to.same_host(came_from)
-        || to.same_host(home)
-        || has_host(current.table_hosts.unwrap_or_default(), to);
-    !has_route
-}
-
-/// The migration of a visitor to its home, and from there to `to`.
+/// The migration of a visitor to its home, and from there to `to`. It is needed if the host that
+/// is visited has no list of the home, and so does not know the domU's entry.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WayThroughHome<'a> {
     pub domu: &'a DomuName,
-    /// `None`: the command has named no target, and the way ends at the home.
-    pub to: Option<&'a HostName>,
+    pub to: &'a HostName,
     pub is_dry_run: bool,
     pub is_cold: bool,
 }
@@ -51,11 +22,11 @@ impl WayThroughHome<'_> {
     /// The commands to type at `home`, or why it would not send the domU on.
     pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
         let targets = home.table_hosts.unwrap_or_default();
-        match self.to {
-            Some(to) if !has_host(targets, to) => self.advice_for_target_not_in_entry(home, to),
-            // If the home is in maintenance, the advice adds that this has to end first.
-            _ => home.advice_to_bring_here(self.commands()),
+        if !has_host(targets, self.to) {
+            return self.advice_for_target_not_in_entry(home, self.to);
         }
+        // If the home is in maintenance, the advice adds that this has to end first.
+        home.advice_to_bring_here(self.commands())
     }
 
     /// The advice if the home would refuse, because its table entry for the domU lacks `to`.
@@ -73,13 +44,10 @@ impl WayThroughHome<'_> {
     pub(crate) fn commands(&self) -> Advice {
         let cold = if self.is_cold { " --cold" } else { "" };
         let (domu, reverse) = (self.domu, OwnCommand::Reverse(self.domu));
-        match self.to {
-            _ if self.is_dry_run => Advice::See(format!("{reverse}{cold} --dry-run")),
-            Some(to) => {
-                let migrate = OwnCommand::Migrate { domu, to };
-                Advice::Fix(format!("{reverse}{cold} && {migrate}{cold}"))
-            }
-            None => Advice::Fix(format!("{reverse}{cold}")),
+        if self.is_dry_run {
+            return Advice::See(format!("{reverse}{cold} --dry-run"));
         }
+        let migrate = OwnCommand::Migrate { domu, to: self.to };
+        Advice::Fix(format!("{reverse}{cold} && {migrate}{cold}"))
     }
 }

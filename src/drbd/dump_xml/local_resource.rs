@@ -249,6 +249,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
                 policies: self.policies_of(self.net_places()),
                 diskless: is_diskless(section),
                 has_no_vote: self.takes_vote_away(self.net_places()),
+                breaks_no_tie: false,
                 ..ConfiguredPeer::default()
             };
         }
@@ -278,6 +279,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             policies: self.policies_of(connection.as_slice()),
             diskless: is_diskless(section),
             has_no_vote: self.takes_vote_away(connection.as_slice()),
+            breaks_no_tie: false,
         }
     }
 

@@ -37,7 +37,6 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::migration::replicas::{self, RepairScope};
 use crate::migration::session::Session;
 use crate::msg;
@@ -113,7 +112,7 @@ fn attempt_failover(
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
 
     // Check the domains on this host. The domU's disks are not known until its config is found.
-    let host_state = inspect_this_host(context, is_part_of_failover_all)?;
+    let host_state = inspect_host(context)?;
     let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
     let domains = check_local_domains(&first_snapshot)
         .map_err(|refusal| refusal.failure(domu, &args.dead))?;
@@ -168,20 +167,6 @@ fn attempt_failover(
         Exit::Done
     };
     Ok(AttemptEnd::Done(exit))
-}
-
-/// Inspects this host. A `failover ALL` has had the configs parsed already, so its results are
-/// reused.
-fn inspect_this_host(
-    context: Context<'_>,
-    is_part_of_failover_all: bool,
-) -> CommandResult<HostState> {
-    let host_state = inspect_host(context)?;
-    if is_part_of_failover_all {
-        let parsed = parsed_configs::read(context.system, ConfigCache::Failover);
-        host_state.config_reader.import_cache(parsed);
-    }
-    Ok(host_state)
 }
 
 /// The config from which the domU will start. Without a file here, the one that came with a peer's

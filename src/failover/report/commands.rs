@@ -4,6 +4,7 @@
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::failover::whole_host::named_dead_hosts;
@@ -38,7 +39,7 @@ pub(super) fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
 
 /// `failover ALL --host DEAD`, with `also_dead` as the hosts of `--dead`, and with the `--except`
 /// and the reason that were typed.
-pub(super) fn failover_all_command(
+pub(crate) fn failover_all_command(
     args: &FailoverArgs,
     dead: &HostName,
     also_dead: &[HostName],
@@ -48,7 +49,27 @@ pub(super) fn failover_all_command(
         host: dead,
         dead: also_dead,
         except: &args.except,
+        fleet: args.fleet,
         reason: Some(&reason),
     };
     command.to_string()
+}
+
+/// The advice that has another host do its part of this failover.
+pub(super) fn failover_all_for(
+    args: &FailoverArgs,
+    dead: &HostName,
+    fleet: &Fleet,
+    host: &HostName,
+) -> Advice {
+    let args = FailoverArgs {
+        fleet: fleet.accepts_commands(host),
+        ..args.clone()
+    };
+    let command = Advice::Fix(failover_all_command(&args, dead, &args.dead));
+    if args.fleet {
+        command
+    } else {
+        command.on(host)
+    }
 }

@@ -14,7 +14,7 @@
 //! * `all_dead` and [`named_dead_hosts`] are both of these together.
 //! * `declaration.hosts` are those that the failover declares dead.
 
-mod commands;
+pub(super) mod commands;
 mod not_started;
 
 pub(super) use not_started::{
@@ -32,6 +32,7 @@ use crate::core::failover::{
     unasked_tiebreaker_warnings, witness_doubts,
 };
 use crate::core::fleet::{Fleet, Orphan, Orphans};
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::host::context::Context;
@@ -39,7 +40,9 @@ use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
+use commands::failover_all_for;
 use commands::{failover_advice_if, failover_all_command, failover_command};
+use std::collections::BTreeMap;
 use std::slice;
 
 /// Prints the domUs that will not be started, and the warnings that come before any question.
@@ -54,7 +57,9 @@ pub(super) fn print_findings(
     let (fleet, all_dead) = (selection.fleet, selection.all_dead);
     print_stopped_on_purpose(context, args, &selection.orphans);
     print_skipped(context, args, &fleet.here.host, &selection.orphans);
-    warn_of_domus_that_may_lose_writes(context, &selection.declaration);
+    if !args.fleet {
+        warn_of_domus_that_may_lose_writes(context, &msg!("here"), &selection.declaration);
+    }
     for warning in fleet.unasked_host_warnings(all_dead) {
         context.err(warning);
     }
@@ -64,8 +69,8 @@ pub(super) fn print_findings(
     }
     let may_be_down =
         overlooked::report_overlooked_domus(context, args, fleet, all_dead, &selection.domus);
-    let lacks_config = by_lists::report_domus_without_config(context, args, fleet, all_dead);
-    may_be_down || lacks_config
+    by_lists::report_domus_without_config(context, &selection.without_config);
+    may_be_down || !selection.without_config.is_empty()
 }
 
 /// Names the domUs that `xen-migrate stop` has turned off.
@@ -116,12 +121,17 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
 
 /// Warns of the domUs that are left down, and whose disks here the failover will put ahead of the
 /// dead hosts. Whatever such a domU has written there while DRBD was disconnected is then lost.
-fn warn_of_domus_that_may_lose_writes(context: Context<'_>, declaration: &Declaration) {
+pub(super) fn warn_of_domus_that_may_lose_writes(
+    context: Context<'_>,
+    place: &Message,
+    declaration: &Declaration,
+) {
     if declaration.domus_that_may_lose_writes.is_empty() {
         return;
     }
     context.warn(msg!(
-        "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
+        "Warning: the disks {} become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
+        place,
         join(&declaration.domus_that_may_lose_writes, ", "),
         join(&declaration.hosts, ", ")
     ));
@@ -154,30 +164,35 @@ pub(super) fn print_nothing_to_start(
     context.console.print_message(To::Out, &text);
 }
 
-/// Names the `domus` that are about to be started, and what can be lost by that.
-/// `maybe_old` has those of them whose data here may be old.
+/// Names the domUs that each host is about to start, and what can be lost by that.
+/// `maybe_old` has those of them whose data may be old.
 pub(super) fn print_risks(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     fleet: &Fleet,
-    domus: &[DomuName],
+    shares: &BTreeMap<&HostName, Vec<DomuName>>,
     maybe_old: &[DomuName],
 ) {
-    let us = &fleet.here.host;
     let dead_names = join(named_dead_hosts(args, dead), ", ");
-    let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
-    context.console.print_message(To::Out, &text);
+    for (host, domus) in shares {
+        context.out(msg!("Can be started on {}: {}", host, join(domus, ", ")));
+    }
     let text = msg!(
         "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
         dead_names
     );
     context.console.print_message(To::Err, &text);
-    let named = fleet.domus_named(domus);
-    let disks = named.iter().flat_map(|domu| &domu.here().disks);
-    let tiebreaker_warnings = named
+    let named: Vec<_> = shares
         .iter()
-        .flat_map(|domu| unasked_tiebreaker_warnings(fleet, domu.here()));
+        .map(|(host, domus)| (host, fleet.domus_named(domus)))
+        .collect();
+    let on_targets = named
+        .iter()
+        .flat_map(|(host, domus)| domus.iter().filter_map(|domu| domu.on(host)));
+    let disks = on_targets.clone().flat_map(|on_host| &on_host.disks);
+    let tiebreaker_warnings =
+        on_targets.flat_map(|on_host| unasked_tiebreaker_warnings(fleet, on_host));
     let protocol_warnings = disks.clone().filter_map(async_protocol_warning);
     for text in unique(tiebreaker_warnings.chain(protocol_warnings)) {
         context.console.print_message(To::Err, &text);
@@ -187,7 +202,7 @@ pub(super) fn print_risks(
     }
     if !maybe_old.is_empty() {
         let text = msg!(
-            "WARNING: the data here may be older than on {}: {}",
+            "WARNING: the data may be older than on {}: {}",
             dead_names,
             join(maybe_old, ", ")
         );
@@ -226,9 +241,14 @@ pub(super) fn warn_of_survivors_to_notify(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
-    declaration: &Declaration,
-    orphans: &Orphans,
+    selection: &OrphanSelection<'_>,
 ) {
+    let OrphanSelection {
+        fleet,
+        declaration,
+        orphans,
+        ..
+    } = selection;
     for host in &declaration.survivors_to_notify {
         if !orphans_ready_on(orphans, host).is_empty() {
             continue;
@@ -238,9 +258,28 @@ pub(super) fn warn_of_survivors_to_notify(
             host,
             join(&declaration.hosts, ", ")
         );
-        let advice = Advice::Fix(failover_all_command(args, dead, &args.dead)).on(host);
+        let advice = failover_all_for(args, dead, fleet, host);
         context
             .console
             .print_with_advice(To::Warning, &text, &[advice], ADVICE_INDENT);
+    }
+}
+
+/// Prints how many of the domUs that were down have been started, and how to bring them home later.
+pub(super) fn print_summary(
+    context: Context<'_>,
+    all_dead: &[HostName],
+    started: usize,
+    down_count: usize,
+) {
+    let dead = join(all_dead, ", ");
+    context.out(msg!(
+        "{} of {} domUs of {} were started.",
+        started,
+        down_count,
+        dead
+    ));
+    if started > 0 {
+        context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
     }
 }

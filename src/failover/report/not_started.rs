@@ -4,7 +4,10 @@
 //! `dead` is the host of `--host`. The advice about an [`Orphan`] is for the host that could start
 //! it (`start_on`), or else for this host.
 
+use std::slice;
+
 use super::ADVICE_INDENT;
+use super::commands::failover_all_for;
 use super::commands::{failover_advice_if, failover_all_command};
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -72,13 +75,15 @@ pub(in crate::failover) fn print_remaining_orphans(
     already_warned: &[DomuName],
 ) {
     let us = &fleet.here.host;
-    print_startable_elsewhere(context, args, dead, fleet, orphans);
+    if !args.fleet {
+        print_startable_elsewhere(context, args, dead, fleet, orphans);
+    }
     print_orphans_with_old_data(context, args, us, orphans, already_warned);
     print_unstartable(context, fleet, orphans);
     print_doubtful_orphans(context, args, us, orphans);
 }
 
-/// Names the domUs that each other host can start, with the `failover ALL` to type there.
+/// Names the domUs that each other host can start, with the command for that.
 fn print_startable_elsewhere(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -86,20 +91,28 @@ fn print_startable_elsewhere(
     fleet: &Fleet,
     orphans: &Orphans,
 ) {
-    let console = context.console;
-    let failover_all = Advice::Fix(failover_all_command(args, dead, &args.dead));
     // The first inventory is that of this host.
+    let mut shares = Vec::new();
     for inventory in &fleet.inventories()[1..] {
         let (host, ready) = (&inventory.host, orphans_ready_on(orphans, &inventory.host));
         if !ready.is_empty() {
             let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
-            console.print_with_advice(
-                To::Out,
-                &text,
-                &[failover_all.clone().on(host)],
-                ADVICE_INDENT,
-            );
+            shares.push((text, failover_all_for(args, dead, fleet, host)));
         }
+    }
+    for (position, (text, advice)) in shares.iter().enumerate() {
+        // The command for the whole fleet is printed once, below the last host that it is for.
+        let is_repeated = shares[position + 1..]
+            .iter()
+            .any(|(_, later)| later == advice);
+        let advice = if is_repeated {
+            &[]
+        } else {
+            slice::from_ref(advice)
+        };
+        context
+            .console
+            .print_with_advice(To::Out, text, advice, ADVICE_INDENT);
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::core::exit::CommandResult;
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
-use crate::core::inventory::InventoryScope;
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::names::HostName;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
@@ -24,28 +24,45 @@ pub(crate) fn ask_fleet_about_dead_hosts(
 }
 
 /// Like `ask_fleet_about_dead_hosts`, with the state of this host already read.
-pub(super) fn ask_fleet_with_host_state(
+pub(crate) fn ask_fleet_with_host_state(
     context: Context<'_>,
     host_state: HostState,
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
+    let here = inventory_for_failover(context, &host_state)?;
+    ask_fleet_with_inventory(context, here, dead)
+}
+
+pub(crate) fn inventory_for_failover(
+    context: Context<'_>,
+    host_state: &HostState,
+) -> CommandResult<Inventory> {
     let (all_domus, asker) = (InventoryScope::default(), None);
     let mut here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
     // A domU whose start the gate would refuse must not be offered as one that can start here.
-    own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
+    own_inventory::add_failover_refusals(context.system, host_state, &mut here);
+    Ok(here)
+}
+
+/// Like `ask_fleet_about_dead_hosts`, with the inventory of this host already taken.
+pub(crate) fn ask_fleet_with_inventory(
+    context: Context<'_>,
+    here: Inventory,
+    dead: &[HostName],
+) -> CommandResult<Fleet> {
     // No domU is named, so the request is about all. The hosts are contacted even without a
     // migration key, because a refused login is a sign of life too.
-    let request = FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway);
-    let mut fleet = fleet::ask(context.system, here, &request, dead);
+    let request = FleetRequest {
+        said_to_be_dead: dead.to_vec(),
+        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
+    };
+    let fleet = fleet::ask(context.system, here, &request, dead);
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
     // `--host`. `select_orphans` warns of the others.
     if let Some(host) = dead.first() {
         fleet::check_host_name(&fleet, host)?;
     }
-    // A host that seems dead from here may only be cut off, so the other hosts try to reach it.
-    let mut maybe_dead = dead.to_vec();
-    maybe_dead.retain(|host| fleet.may_be_dead(host));
-    fleet::ask_witnesses(context.system, &mut fleet, &maybe_dead);
+    // A host that seems dead from here may only be cut off, so the other hosts have tried it too.
     for host in dead {
         check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }

@@ -114,7 +114,7 @@ pub(crate) fn declare_dead_for_running_domu(
 
 /// Saves the declaration with the text of `--reason`, and repairs what the death of the hosts has
 /// left in disorder: their migrations, and the replicas of the survivors.
-fn declare_and_repair(
+pub(crate) fn declare_and_repair(
     context: Context<'_>,
     args: &FailoverArgs,
     us: &HostName,

@@ -11,11 +11,11 @@
 //! Where a function has both `args` and `dead`, `dead` is the host of `--host`. `all_dead` also has
 //! those of `--dead`.
 
-mod ask;
-mod declaration;
-mod select;
-mod start;
-mod workers;
+pub(super) mod ask;
+pub(super) mod declaration;
+pub(super) mod select;
+pub(super) mod start;
+pub(super) mod workers;
 
 pub(super) use ask::ask_fleet_about_dead_hosts;
 pub(super) use declaration::declare_dead_for_running_domu;
@@ -33,12 +33,7 @@ use crate::standby;
 /// Runs the command. Even if every start succeeds, the result is [`Exit::PartlyFailed`] if a domU
 /// may have been overlooked.
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let mut host_state = inspect_host(context)?;
-    // A peer's list may have a config for which this host has no file. It is copied now, and this
-    // host is then inspected again to see it.
-    if standby::copies::make_missing(context.system, &host_state) {
-        host_state = host_state.to_cache().inspect(context.system)?;
-    }
+    let host_state = inspect_with_copies(context)?;
     // This host is inspected once more at the end. That can reuse the parsed configs.
     let cache = host_state.to_cache();
     // Later inspections, also those of the child processes, need not detect the toolstack again.
@@ -64,7 +59,6 @@ fn start_orphans(
     host_state: HostState,
 ) -> CommandResult {
     let all_dead = named_dead_hosts(args, dead);
-    let configs = host_state.config_reader.clone();
     let fleet = ask::ask_fleet_with_host_state(context, host_state, &all_dead)?;
     let selection = select::select_orphans(context, args, &fleet, &all_dead)?;
     let (orphans, declaration) = (&selection.orphans, &selection.declaration);
@@ -75,10 +69,10 @@ fn start_orphans(
         report::print_nothing_to_start(context, &selection, has_overlooked);
         declaration::declare_if_confirmed(context, args, &fleet.here.host, declaration)
     } else {
-        start::start_selected(context, args, dead, &selection, &configs)?
+        start::start_selected(context, args, dead, &selection)?
     };
     report::warn_of_other_absent_hosts(context, args, dead, declaration);
-    report::warn_of_survivors_to_notify(context, args, dead, declaration, orphans);
+    report::warn_of_survivors_to_notify(context, args, dead, &selection);
     Ok(if exit == Exit::Done && has_overlooked {
         Exit::PartlyFailed
     } else {
@@ -89,4 +83,14 @@ fn start_orphans(
 /// The host of `--host`, and those of `--dead`.
 pub(super) fn named_dead_hosts(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
     unique([dead].into_iter().chain(&args.dead).cloned())
+}
+
+/// Inspects this host. A peer's list may have a config for which it has no file. That is copied
+/// now, and the host is then inspected again to see it.
+pub(super) fn inspect_with_copies(context: Context<'_>) -> CommandResult<HostState> {
+    let host_state = inspect_host(context)?;
+    if standby::copies::make_missing(context.system, &host_state) {
+        return Ok(host_state.to_cache().inspect(context.system)?);
+    }
+    Ok(host_state)
 }

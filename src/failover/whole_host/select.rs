@@ -27,20 +27,42 @@ pub(crate) struct OrphanSelection<'a> {
     /// `--except` names a domU that is an orphan, or may be one. The report then must not say that
     /// no domU is down.
     pub has_excepted_orphans: bool,
+    /// The domUs that were running on the dead hosts, and of which no survivor has a config.
+    pub without_config: Vec<DomuName>,
     /// What is saved if the operator confirms that the hosts are dead.
     pub declaration: Declaration,
 }
 
+impl OrphanSelection<'_> {
+    /// How many domUs are down that may have been running.
+    pub(crate) fn down_domu_count(&self) -> usize {
+        self.orphans.down_domu_count() + self.without_config.len()
+    }
+}
+
 /// Finds the orphans of the dead hosts. Refuses an `--except` that names no domU, and warns of a
 /// dead host that no host knows.
-pub(super) fn select_orphans<'a>(
+pub(crate) fn select_orphans<'a>(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &'a Fleet,
     all_dead: &'a [HostName],
 ) -> CommandResult<OrphanSelection<'a>> {
-    let managed_by_pacemaker = ExternallyManagedDomus::of_running_pacemaker(context.system);
     let has_excepted_orphans = check_excepted_domus(context, &args.except, fleet, all_dead)?;
+    Ok(OrphanSelection {
+        has_excepted_orphans,
+        ..find_orphans(context, args, fleet, all_dead)
+    })
+}
+
+/// Like `select_orphans`, for an `--except` that has been checked before.
+pub(crate) fn find_orphans<'a>(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &'a Fleet,
+    all_dead: &'a [HostName],
+) -> OrphanSelection<'a> {
+    let managed_by_pacemaker = ExternallyManagedDomus::of_running_pacemaker(context.system);
 
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
@@ -53,16 +75,19 @@ pub(super) fn select_orphans<'a>(
 
     let hosts = hosts_to_declare(context, fleet, all_dead);
     let declaration = Declaration::for_failover_all(fleet, hosts, &other_domus, &orphans);
-    Ok(OrphanSelection {
+    let mut without_config = fleet.wanted_domus_without_config(all_dead);
+    without_config.retain(|domu| !args.except.contains(domu));
+    OrphanSelection {
+        without_config,
         fleet,
         all_dead,
         domus,
         orphans,
         pacemaker_orphans,
         has_non_pacemaker_domus,
-        has_excepted_orphans,
+        has_excepted_orphans: false,
         declaration,
-    })
+    }
 }
 
 /// Checks the names of `--except`, and returns whether one of these domUs is an orphan, or may be

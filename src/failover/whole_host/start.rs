@@ -4,17 +4,17 @@
 //! tell whether its data here is the newest, as after a power failure of all hosts. The ready ones
 //! are always chosen, and the uncertain ones all or none.
 
+use std::collections::BTreeMap;
+
 use super::declaration::{declare_after_starts, declare_if_confirmed};
 use super::select::{OrphanSelection, orphans_ready_on, orphans_uncertain_on};
 use super::workers::run_failovers;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName, join};
-use crate::failover::silence::SharedProbes;
 use crate::failover::{by_lists, report};
 use crate::host::context::Context;
-use crate::host::observe::domu_configs::ConfigReader;
-use crate::host::store::parsed_configs::{self, ConfigCache};
+use crate::migration::recover;
 use crate::msg;
 
 /// What becomes of the orphans that can start on this host.
@@ -34,7 +34,6 @@ pub(super) fn start_selected(
     args: &FailoverArgs,
     dead: &HostName,
     selection: &OrphanSelection<'_>,
-    configs: &ConfigReader,
 ) -> CommandResult {
     let us = &selection.fleet.here.host;
     let choice = choose_orphans(context, args, selection);
@@ -53,10 +52,28 @@ pub(super) fn start_selected(
     // The processes ask no question, so they get the operator's consent as an option.
     let worker_args = &FailoverArgs {
         accept_old_data: !choice.uncertain_chosen.is_empty(),
+        denied_by: selection.fleet.hosts_that_deny_the_key(),
         ..args.clone()
     };
     let chosen = &choice.chosen;
-    let starts_exit = start_chosen_domus(context, worker_args, dead, selection, configs, chosen);
+    let exits = run_failovers(
+        context,
+        worker_args,
+        dead,
+        us,
+        &selection.fleet.here.replicas,
+        chosen,
+    );
+    if !args.dry_run {
+        let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
+        report::print_summary(
+            context,
+            selection.all_dead,
+            started,
+            selection.down_domu_count(),
+        );
+    }
+    let starts_exit = recover::combined_exit(&exits);
     let exit = declare_after_starts(
         context,
         worker_args,
@@ -81,10 +98,7 @@ fn choose_orphans(
     let (fleet, orphans) = (selection.fleet, &selection.orphans);
     let us = &fleet.here.host;
     let uncertain = orphans_uncertain_on(orphans, us);
-    // Old data needs the operator's consent. That is `--accept-old-data`, or the answer of a person
-    // at a terminal, who is warned of it before the question. `--yes` alone is not enough.
-    let accepts_old_data = args.accept_old_data || (context.console.is_interactive() && !args.yes);
-    let (uncertain_chosen, uncertain_left_out) = if accepts_old_data {
+    let (uncertain_chosen, uncertain_left_out) = if accepts_old_data(context, args) {
         (uncertain, Vec::new())
     } else {
         (Vec::new(), uncertain)
@@ -113,42 +127,13 @@ fn print_risks_and_confirm(
     {
         context.warn(text);
     }
-    report::print_risks(context, args, dead, selection.fleet, chosen, uncertain);
+    let shares = BTreeMap::from([(&selection.fleet.here.host, chosen.clone())]);
+    report::print_risks(context, args, dead, selection.fleet, &shares, uncertain);
     if args.dry_run || args.yes {
         return Ok(());
     }
     let dead = join(selection.all_dead, ", ");
     context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
-}
-
-/// Starts the `chosen` domUs, each in a process of its own. While those run, they share the configs
-/// that this process has parsed, and their probes of the dead hosts.
-fn start_chosen_domus(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    selection: &OrphanSelection<'_>,
-    configs: &ConfigReader,
-    chosen: &[DomuName],
-) -> Exit {
-    let fleet = selection.fleet;
-    parsed_configs::save(
-        context.system,
-        ConfigCache::Failover,
-        &configs.export_cache(),
-    );
-    let probes = if args.dry_run {
-        None
-    } else {
-        SharedProbes::begin(context.system, fleet, selection.all_dead)
-    };
-    let down_count = selection.orphans.down_domu_count();
-    let exit = run_failovers(context, args, dead, &fleet.here.host, chosen, down_count);
-    if let Some(probes) = probes {
-        probes.end();
-    }
-    parsed_configs::remove(context.system, ConfigCache::Failover);
-    exit
 }
 
 /// Names the orphans that are left to Pacemaker, to other hosts, or to the operator.
@@ -172,4 +157,10 @@ fn report_orphans_not_started(
         &choice.uncertain_chosen
     };
     report::print_remaining_orphans(context, args, dead, fleet, orphans, already_warned);
+}
+
+/// Old data needs the operator's consent. That is `--accept-old-data`, or the answer of a person
+/// at a terminal, who is warned of it before the question. `--yes` alone is not enough.
+pub(crate) fn accepts_old_data(context: Context<'_>, args: &FailoverArgs) -> bool {
+    args.accept_old_data || (context.console.is_interactive() && !args.yes)
 }

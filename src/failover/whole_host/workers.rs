@@ -6,12 +6,13 @@
 use super::named_dead_hosts;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::command::OwnCommand;
+use crate::core::drbd::Replica;
 use crate::core::exit::Exit;
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, HostName};
 use crate::failover::queue;
+use crate::failover::silence::SharedProbes;
 use crate::host::context::Context;
-use crate::migration::recover;
+use crate::host::store::history;
 use crate::msg;
 use crate::system::{To, WorkerEvent};
 use std::slice;
@@ -21,16 +22,22 @@ use std::time::Duration;
 /// there refuses more than ten logins at once (`MaxStartups 10`).
 const MAX_PARALLEL_FAILOVERS: usize = 8;
 
-/// Runs the workers for `domus`, and returns one exit code for all. `down_count` is only for the
-/// summary: the number of domUs that the dead hosts leave down, also those that cannot start here.
-pub(super) fn run_failovers(
+/// Runs the workers for `domus`, and returns their exit codes. While they run, they share their
+/// probes of the dead hosts. `replicas` are those of this host before the first promotion.
+pub(crate) fn run_failovers(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     us: &HostName,
+    replicas: &[Replica],
     domus: &[DomuName],
-    down_count: usize,
-) -> Exit {
+) -> Vec<Exit> {
+    let all_dead = named_dead_hosts(args, dead);
+    let probes = if args.dry_run {
+        None
+    } else {
+        SharedProbes::begin(context.system, replicas, &all_dead)
+    };
     let pause = StartPause::read(context);
     // The operator can configure a pause between two starts. Then the workers run one at a time.
     // Otherwise a worker would make its checks, wait through the pauses of all earlier domUs, and
@@ -76,13 +83,12 @@ pub(super) fn run_failovers(
             None
         }
     });
-    if !args.dry_run {
-        let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
-        print_summary(context, &named_dead_hosts(args, dead), started, down_count);
+    if let Some(probes) = probes {
+        probes.end();
     }
     // A domU whose failover has never begun counts as failed.
     exits.resize(domus.len(), Exit::Failed);
-    recover::combined_exit(&exits)
+    exits
 }
 
 /// Decides when the process for the next domU begins.
@@ -151,20 +157,6 @@ impl FailoverLauncher<'_, '_> {
     }
 }
 
-/// Prints how many of the domUs that were down have been started, and how to bring them home later.
-fn print_summary(context: Context<'_>, all_dead: &[HostName], started: usize, down_count: usize) {
-    let dead = join(all_dead, ", ");
-    context.out(msg!(
-        "{} of {} domUs of {} were started.",
-        started,
-        down_count,
-        dead
-    ));
-    if started > 0 {
-        context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
-    }
-}
-
 /// The command line of the process that fails one domU over. Unless `--verbose` was given it has
 /// `--quiet`, because the warnings were printed already.
 ///
@@ -201,6 +193,11 @@ fn failover_argv(
     }
     let all_dead = named_dead_hosts(args, dead).into_iter();
     argv.extend(all_dead.map(|host| format!("--dead={host}")));
-    argv.extend(context.common_options());
+    argv.extend(
+        args.denied_by
+            .iter()
+            .map(|host| format!("--denied-by={host}")),
+    );
+    argv.extend(history::worker_options(context));
     argv
 }

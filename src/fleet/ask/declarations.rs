@@ -1,7 +1,7 @@
 //! Ends the declaration that a host is dead, if it has responded while the fleet was asked.
 
 use crate::core::dead_host::DeadHost;
-use crate::core::fleet::{Fleet, NoAnswerKind};
+use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::names::HostName;
 use crate::host::peers::signs_of_life;
 use crate::host::store::dead_hosts;
@@ -63,6 +63,6 @@ fn wrongly_declared_by_peers(fleet: &Fleet) -> Vec<HostName> {
 fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
     let no_answer = fleet.no_answer(host);
     fleet.has_answered(host)
-        || no_answer.is_some_and(|no_answer| no_answer.kind == NoAnswerKind::Responded)
+        || no_answer.is_some_and(NoAnswer::has_responded)
         || fleet.witness_that_reaches(host).is_some()
 }

@@ -25,11 +25,13 @@ use crate::core::fleet::{Fleet, HostAnswer};
 use crate::core::inventory::{Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
+use crate::fleet::memory;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers;
-use crate::host::store::domu_notes;
+use crate::host::peers::Peers;
+use crate::host::store::{domu_notes, remembered_fleet};
 use crate::system::System;
 
 /// The `asker` of this host's own inventory: no peer has asked for it.
@@ -102,6 +104,7 @@ pub(crate) fn ask_for_snapshots(
         scopes: vec![scope_for_others],
         without_key: WithoutKey::AskNobody,
         earlier_failures: Vec::new(),
+        said_to_be_dead: Vec::new(),
     };
     Ok(ask(context.system, here, &request, &[]))
 }
@@ -137,12 +140,17 @@ pub(crate) fn ask_with_optional_hosts(
         add_host(&mut needed, host);
     }
     let mut asked_first = needed.clone();
-    for host in optional_hosts {
+    // The remembered hosts may lie behind one that is dead, and cannot name them.
+    let remembered_hosts = remembered_fleet::read(system).other_hosts(&here.host);
+    for host in optional_hosts.iter().chain(&remembered_hosts) {
         add_host(&mut asked_first, host);
     }
-    let all_answers = ask_transitively(system, &here, asked_first, request, |there| {
-        [hosts_that_may_have_domus(there), there.known_hosts()].concat()
-    });
+    let mut peers = Peers::new(system, &here.host);
+    let all_answers =
+        transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {
+            let remembered_there = there.remembered.other_hosts(&there.host);
+            [there.known_hosts(), remembered_there].concat()
+        });
     for there in all_answers.iter().flat_map(|asked| &asked.answer) {
         for host in &hosts_that_may_have_domus(there) {
             add_host(&mut needed, host);
@@ -157,7 +165,15 @@ pub(crate) fn ask_with_optional_hosts(
         unrelated_hosts,
         ..Fleet::new(here, answers)
     };
+    // Only a host that has answered is a witness, and only a silent one needs any.
+    peers
+        .probe_results
+        .retain(|result| fleet.has_answered(&result.witness) && fleet.may_be_dead(&result.host));
+    fleet.probe_results = peers.probe_results;
     declarations::end_for_responding_hosts(system, &mut fleet);
+    if request.scopes.iter().all(|scope| scope.domus.is_empty()) {
+        memory::remember_answers(system, &mut fleet);
+    }
     fleet
 }
 

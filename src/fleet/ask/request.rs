@@ -2,7 +2,7 @@
 
 use crate::core::fleet::HostAnswer;
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 
 /// What is asked of each host.
 pub(crate) struct FleetRequest {
@@ -11,6 +11,9 @@ pub(crate) struct FleetRequest {
     pub without_key: WithoutKey,
     /// The hosts that have already failed to answer this command. They are not waited for again.
     pub earlier_failures: Vec<HostAnswer>,
+    /// Each host is also asked whether it can reach these, which are said to be dead. That takes as
+    /// long as waiting for them here, so the two waits overlap.
+    pub said_to_be_dead: Vec<HostName>,
 }
 
 /// What happens if this host has no migration key.
@@ -44,6 +47,7 @@ impl FleetRequest {
             scopes: vec![scope],
             without_key,
             earlier_failures: Vec::new(),
+            said_to_be_dead: Vec::new(),
         }
     }
 }

@@ -5,7 +5,7 @@ use super::{FleetRequest, WithoutKey};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
-use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::inventory::Inventory;
 use crate::core::names::{HostName, add_host};
 use crate::host::peers::Peers;
 use crate::msg;
@@ -24,13 +24,25 @@ const MAX_FOLLOWED_HOSTS: usize = 100;
 pub(crate) fn ask_transitively(
     system: &dyn System,
     here: &Inventory,
+    hosts: Vec<HostName>,
+    request: &FleetRequest,
+    hosts_named_by: impl FnMut(&Inventory) -> Vec<HostName>,
+) -> Vec<HostAnswer> {
+    let peers = &mut Peers::new(system, &here.host);
+    ask_through(system, peers, here, hosts, request, hosts_named_by)
+}
+
+/// Like [`ask_transitively`], for a caller that wants what `peers` learns on the way.
+pub(super) fn ask_through(
+    system: &dyn System,
+    peers: &mut Peers,
+    here: &Inventory,
     mut hosts: Vec<HostName>,
     request: &FleetRequest,
     mut hosts_named_by: impl FnMut(&Inventory) -> Vec<HostName>,
 ) -> Vec<HostAnswer> {
     let this_host = &here.host;
     hosts.retain(|host| !host.same_host(this_host));
-    let mut peers = Peers::new(system, this_host);
     if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
         return hosts.iter().map(no_key).collect();
     }
@@ -40,7 +52,7 @@ pub(crate) fn ask_transitively(
     // `answers.len()` are yet to be asked.
     while answers.len() < hosts.len() {
         let unasked = &hosts[answers.len()..];
-        let new_answers = ask_unless_failed_earlier(system, &mut peers, here, unasked, request);
+        let new_answers = ask_unless_failed_earlier(system, peers, here, unasked, request);
         answers.extend(new_answers);
 
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
@@ -80,7 +92,7 @@ fn ask_unless_failed_earlier(
             None => to_ask.push(host.clone()),
         }
     }
-    answers.extend(ask_together(system, peers, here, &to_ask, &request.scopes));
+    answers.extend(ask_together(system, peers, here, &to_ask, request));
     answers
 }
 
@@ -90,10 +102,10 @@ fn ask_together(
     peers: &mut Peers,
     here: &Inventory,
     hosts: &[HostName],
-    scopes: &[InventoryScope],
+    request: &FleetRequest,
 ) -> Vec<HostAnswer> {
     let probes = probe_other_addresses(system, here, hosts);
-    let inventories = peers.inventories(system, hosts, scopes);
+    let inventories = peers.inventories(system, hosts, &request.scopes, &request.said_to_be_dead);
     let mut answers = Vec::new();
     for ((host, answer), probes) in inventories.into_iter().zip(probes) {
         let answer = answer.map_err(|error| with_probe_result(system, no_answer(error), probes));
@@ -170,8 +182,8 @@ fn no_answer(error: PeerError) -> NoAnswer {
         PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
         PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
         PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
-        // Any other failure, such as a refused login or a lost connection, is no reason to take the
-        // host for dead.
+        _ if error.is_key_denied() => NoAnswerKind::KeyDenied,
+        // Any other failure, such as a lost connection, is no reason to take the host for dead.
         _ => NoAnswerKind::Responded,
     };
     let text = match error.fault {

@@ -10,6 +10,7 @@ use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::store::notifier;
 use crate::msg;
 use std::collections::HashSet;
 
@@ -74,6 +75,7 @@ fn inventory_for_status(
     Ok(Inventory {
         snapshots,
         problems,
+        notifier: notifier::read_if_active(context.system).filter(|_| scope.domus.is_empty()),
         ..inventory
     })
 }

@@ -96,13 +96,13 @@ impl ConfigReader {
         let mut seen_digests = HashSet::new();
         let unparsed: Vec<&ConfigText> = files
             .iter()
-            .filter(|file| !self.is_cached(file) && seen_digests.insert(file.digest()))
+            .filter(|file| !self.is_cached(system, file) && seen_digests.insert(file.digest()))
             .collect();
         let call = |file: &&ConfigText| file.dry_run_call(system, toolstack);
         let calls: Vec<Call> = unparsed.iter().map(call).collect();
         let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
         for (file, answer) in unparsed.into_iter().zip(answers) {
-            self.cache_dry_run_output(toolstack, file, answer);
+            self.cache_dry_run_output(system, toolstack, file, answer);
         }
         // Every file is in the cache by now, with its config or its error.
         let cache = self.0.borrow();
@@ -113,31 +113,23 @@ impl ConfigReader {
         files.into_iter().map(read).collect()
     }
 
-    /// Everything that the toolstack has accepted so far.
-    pub(crate) fn export_cache(&self) -> ParsedConfigs {
-        let mut parsed = ParsedConfigs::new();
-        for (digest, config) in self.0.borrow().iter() {
-            if let Ok(config) = config {
-                parsed.insert(digest.clone(), config.clone());
-            }
+    /// Whether the file was parsed before, by this process or by another since the boot.
+    pub(super) fn is_cached(&self, system: &dyn System, file: &ConfigText) -> bool {
+        let digest = file.digest();
+        if self.0.borrow().contains_key(&digest) {
+            return true;
         }
-        parsed
-    }
-
-    /// Adds the results of another process.
-    pub(crate) fn import_cache(&self, parsed: ParsedConfigs) {
-        for (digest, config) in parsed {
-            self.0.borrow_mut().insert(digest, Ok(config));
-        }
-    }
-
-    pub(super) fn is_cached(&self, file: &ConfigText) -> bool {
-        self.0.borrow().contains_key(&file.digest())
+        let Some(config) = ParsedConfigs::open(system).read(&digest) else {
+            return false;
+        };
+        self.0.borrow_mut().insert(digest, Ok(config));
+        true
     }
 
     /// Keeps the output of [`ConfigText::dry_run_call`].
     pub(super) fn cache_dry_run_output(
         &self,
+        system: &dyn System,
         toolstack: Toolstack,
         file: &ConfigText,
         answer: Result<Output, CallError>,
@@ -145,6 +137,9 @@ impl ConfigReader {
         let config = xen::parse_config_output(toolstack, &file.path, answer);
         let config =
             config.map_err(|error| error.with_cause_and_no_secrets(&file.path, &file.bytes));
+        if let Ok(config) = &config {
+            ParsedConfigs::open(system).save(&file.digest(), config);
+        }
         self.0.borrow_mut().insert(file.digest(), config);
     }
 }

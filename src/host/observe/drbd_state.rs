@@ -7,6 +7,7 @@ use crate::core::snapshot::ResourceSnapshot;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::store::arrival::CachedDrbdConf;
 use crate::system::{CallError, Output, System};
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 /// DRBD on this host: drbd.conf, and the resources in the kernel.
@@ -183,5 +184,25 @@ impl DrbdState {
     /// A resource in the kernel.
     pub(crate) fn kernel_replica(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| r.resource == *name)
+    }
+}
+
+impl DrbdState {
+    /// Marks the diskless peers that break no tie. Only the kernel shows that, so this runs a
+    /// program if a resource with a quorum has such a peer.
+    pub(super) fn with_tiebreakers(mut self, system: &dyn System) -> DrbdState {
+        let shown = LazyCell::new(|| drbd::parse_show_all(system.run(&drbd::argv::show_all())));
+        for resource in self
+            .conf
+            .resources
+            .iter_mut()
+            .filter(|resource| resource.quorum)
+        {
+            for peer in resource.peers.iter_mut().filter(|peer| peer.diskless) {
+                let names = shown.peers_that_break_no_tie(resource.resource.as_str());
+                peer.breaks_no_tie = peer.hosts.iter().any(|host| names.contains(&host.as_str()));
+            }
+        }
+        self
     }
 }

@@ -83,7 +83,17 @@ impl<'a> MappingCheck<'a> {
             if let Some(filter) = filter {
                 args.extend(["--config", filter]);
             }
-            let text = output(self.system, &Call::new("pvs", args))?;
+            // With lvmlockd, `--readonly` still asks for locks. LVM 2.02 lacks the further option.
+            let without_locks = Call::new("pvs", [&["--nolocking"], &args[..]].concat());
+            let text = match output(self.system, &without_locks) {
+                Err(why)
+                    if why.contains("unrecognized option")
+                        || why.contains("parsing of command line") =>
+                {
+                    output(self.system, &Call::new("pvs", args))?
+                }
+                text => text?,
+            };
             parse_pvs_output(&text).ok_or_else(|| "pvs: its output is not understood".to_string())
         });
         read.as_ref().map_err(String::clone)

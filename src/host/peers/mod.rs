@@ -13,8 +13,9 @@ pub(crate) mod signs_of_life;
 
 pub(crate) use probe::{ask_witnesses, reachability};
 
+use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
@@ -48,6 +49,8 @@ pub(crate) struct Peers {
     us: HostName,
     has_key: bool,
     hosts: Vec<KnownPeer>,
+    /// What the hosts have said that were asked for a probe together with their inventories.
+    pub probe_results: Vec<ProbeResult>,
 }
 
 /// Another host, and what it has shown so far.
@@ -70,6 +73,7 @@ impl Peers {
             us: us.clone(),
             has_key: ssh::has_key(system, us),
             hosts: Vec::new(),
+            probe_results: Vec::new(),
         }
     }
 
@@ -198,17 +202,24 @@ impl Peers {
     /// Asks these hosts for their inventories, with one request for each scope. Without a migration
     /// key they are contacted too: a host that is up refuses the login, and a dead one does not
     /// react.
+    ///
+    /// At the same time the hosts probe those of `to_probe`, which fills [`Peers::probe_results`].
     pub(crate) fn inventories(
         &mut self,
         system: &dyn System,
         hosts: &[HostName],
         scopes: &[InventoryScope],
+        to_probe: &[HostName],
     ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
         let remotes = self.remotes(system, hosts);
         let mut calls = Vec::new();
         for remote in &remotes {
             calls.extend(scopes.iter().map(|scope| remote.survey_call(scope)));
         }
+        let is_witness =
+            |remote: &&RemoteHost<'_>| !to_probe.is_empty() && !has_host(to_probe, &remote.host);
+        let witnesses: Vec<_> = remotes.iter().filter(is_witness).collect();
+        calls.extend(witnesses.iter().map(|witness| witness.probe_call(to_probe)));
         let mut outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS).into_iter();
         let mut answers = Vec::new();
         for remote in &remotes {
@@ -224,6 +235,10 @@ impl Peers {
                 self.entry(&remote.host).name = Some(inventory.host.clone());
             }
             answers.push((remote.host.clone(), answer));
+        }
+        for (witness, output) in witnesses.into_iter().zip(outputs) {
+            self.probe_results
+                .extend(probe::read_witness(witness, output, to_probe));
         }
         answers
     }

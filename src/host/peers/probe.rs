@@ -13,6 +13,8 @@ use crate::host::observe::inspect;
 use crate::peer::other_addresses::OtherAddressProbes;
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
+use crate::system::CallError;
+use crate::system::Output;
 use crate::system::System;
 
 /// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
@@ -80,21 +82,32 @@ pub(crate) fn ask_witnesses(
     let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
     let mut probe_results = Vec::new();
     for (witness, output) in witnesses.iter().zip(outputs) {
-        let probed = witness.parse_probe_results(output);
-        for host in silent {
-            let reachability = match &probed {
-                Ok(probed) => match probed.iter().find(|(about, _)| about.same_host(host)) {
-                    Some((_, reachability)) => reachability.clone(),
-                    None => Reachability::Unknown(format!("{} does not say", witness.host)),
-                },
-                Err(error) => Reachability::Unknown(printable(&error.reason())),
-            };
-            probe_results.push(ProbeResult {
-                witness: witness.host.clone(),
-                host: host.clone(),
-                reachability,
-            });
-        }
+        probe_results.extend(read_witness(witness, output, silent));
+    }
+    probe_results
+}
+
+/// What a witness says of each of the `silent` hosts, by the output of its probe call.
+pub(super) fn read_witness(
+    witness: &RemoteHost<'_>,
+    output: Result<Output, CallError>,
+    silent: &[HostName],
+) -> Vec<ProbeResult> {
+    let mut probe_results = Vec::new();
+    let probed = witness.parse_probe_results(output);
+    for host in silent {
+        let reachability = match &probed {
+            Ok(probed) => match probed.iter().find(|(about, _)| about.same_host(host)) {
+                Some((_, reachability)) => reachability.clone(),
+                None => Reachability::Unknown(format!("{} does not say", witness.host)),
+            },
+            Err(error) => Reachability::Unknown(printable(&error.reason())),
+        };
+        probe_results.push(ProbeResult {
+            witness: witness.host.clone(),
+            host: host.clone(),
+            reachability,
+        });
     }
     probe_results
 }

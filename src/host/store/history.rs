@@ -22,6 +22,8 @@ use std::time::Duration;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 
+const NO_REQUESTER: &str = "system";
+
 /// An operation that has begun. `end` writes it to the history; if it is dropped, nothing is
 /// written.
 #[must_use]
@@ -45,7 +47,7 @@ impl<'a> HistoryRecorder<'a> {
             action: operation.word().to_string(),
             from: None,
             to: None,
-            who: requester(context).unwrap_or_else(|| "system".to_string()),
+            who: requester(context).unwrap_or_else(|| NO_REQUESTER.to_string()),
             seconds: 0,
             pause_ms: None,
             memory_copy: None,
@@ -128,12 +130,27 @@ impl<'a> HistoryRecorder<'a> {
 pub(crate) fn requester(context: Context<'_>) -> Option<String> {
     if let Some(peer) = context.asked_by {
         Some(peer.to_string())
+    } else if let Some(requester) = context.requester {
+        Some(requester.to_string())
     } else if !context.environment.ocf.is_empty() {
         // Pacemaker sets the variables `OCF_*` for a resource agent.
         Some("Pacemaker".to_string())
     } else {
         context.environment.user.clone()
     }
+}
+
+/// The options that make a worker act for the same [`requester`], and write for the same reader.
+pub(crate) fn worker_options(context: Context<'_>) -> Vec<String> {
+    let who = requester(context).unwrap_or_else(|| NO_REQUESTER.to_string());
+    let mut options = vec![format!("--requester={who}")];
+    let language = context.console.language();
+    if language.remote_host().is_some() {
+        let code = if language.is_english() { "en" } else { "fr" };
+        options.push(format!("--remote-reader={code}"));
+    }
+    options.extend(context.common_options());
+    options
 }
 
 /// The text of the history. It is empty if there is no file yet.

@@ -1,50 +1,56 @@
-//! Caches the configs as the toolstack has parsed them. Parsing one means running a program, which
-//! is slow.
+//! Caches the configs as the toolstack has parsed them, until the next boot. Parsing one means
+//! running a program, which is slow.
+//!
+//! Each has a file of its own, named after the digest of its text. So an entry does not apply to a
+//! config that was edited since, and processes that save at the same time lose nothing.
+
+use std::path::Path;
+use std::path::PathBuf;
+
+use sha2::{Digest, Sha256};
 
 use crate::core::domu_config::DomuConfig;
+use crate::core::protocol::hex;
 use crate::system::System;
-use std::collections::BTreeMap;
-use std::path::Path;
 
-/// Whom the parsed configs are kept for.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum ConfigCache {
-    /// The failovers that one `failover ALL` runs.
-    Failover,
-    /// The lists of domUs, until the next boot.
-    Lists,
-    /// The answers to peers that ask about one domU, until the next boot.
-    Peers,
+const FOLDER: &str = "/run/xen-migrate/configs";
+
+/// `xl` takes defaults from this file, such as the bridge.
+const XL_CONF: &str = "/etc/xen/xl.conf";
+
+/// The cache as it applies to this program and to the present `xl.conf`.
+pub(crate) struct ParsedConfigs<'a> {
+    system: &'a dyn System,
+    /// What the result depends on, apart from the config.
+    circumstances: Sha256,
 }
 
-impl ConfigCache {
-    fn path(self) -> &'static Path {
-        Path::new(match self {
-            ConfigCache::Failover => "/run/xen-migrate/parsed-configs.json",
-            ConfigCache::Lists => "/run/xen-migrate/listed-configs.json",
-            ConfigCache::Peers => "/run/xen-migrate/asked-configs.json",
-        })
+impl<'a> ParsedConfigs<'a> {
+    pub(crate) fn open(system: &'a dyn System) -> ParsedConfigs<'a> {
+        let xl_conf = system.read(Path::new(XL_CONF)).unwrap_or_default();
+        let circumstances = Sha256::new()
+            .chain_update(env!("CARGO_PKG_VERSION"))
+            .chain_update(xl_conf);
+        ParsedConfigs {
+            system,
+            circumstances,
+        }
     }
-}
 
-/// Parsed configs by the digests of their files, so an entry does not apply to a file that was
-/// edited since.
-pub(crate) type ParsedConfigs = BTreeMap<String, DomuConfig>;
-
-/// Saves the configs. An error is ignored: without the file, its readers only take longer.
-pub(crate) fn save(system: &dyn System, cache: ConfigCache, configs: &ParsedConfigs) {
-    if let Ok(text) = serde_json::to_vec(configs)
-        && !system.read(cache.path()).is_ok_and(|old| old == text)
-    {
-        let _ = system.replace(cache.path(), &text);
+    pub(crate) fn read(&self, digest: &str) -> Option<DomuConfig> {
+        let bytes = self.system.read(&self.path(digest)).ok()?;
+        serde_json::from_slice(&bytes).ok()
     }
-}
 
-pub(crate) fn read(system: &dyn System, cache: ConfigCache) -> ParsedConfigs {
-    let bytes = system.read(cache.path()).unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
-}
+    /// An error is ignored: without the file, the next reader only takes longer.
+    pub(crate) fn save(&self, digest: &str, config: &DomuConfig) {
+        if let Ok(text) = serde_json::to_vec(config) {
+            let _ = self.system.replace(&self.path(digest), &text);
+        }
+    }
 
-pub(crate) fn remove(system: &dyn System, cache: ConfigCache) {
-    let _ = system.remove(cache.path());
+    fn path(&self, digest: &str) -> PathBuf {
+        let key = self.circumstances.clone().chain_update(digest).finalize();
+        PathBuf::from(format!("{FOLDER}/{}.json", hex(&key)))
+    }
 }

@@ -130,12 +130,10 @@ fn find_route<'a>(
             || is_of_other_home
             || has_failed_disk(context, domu)
     };
-    let route = Route::of(
-        us,
-        table.entry(domu),
-        status_file.state_entry(domu),
-        &fallback_hosts,
-    );
+    let state_entry = status_file.state_entry(domu);
+    let entry_hosts = placement::hosts_of_entry_at_home(context.system, us, state_entry);
+    let other_hosts = [fallback_hosts, entry_hosts].concat();
+    let route = Route::of(us, table.entry(domu), state_entry, &other_hosts);
     let Some(route) = route.filter(|_| is_move_meant()) else {
         return Err(no_route_failure(context, &inspect_host(context)?, domu));
     };

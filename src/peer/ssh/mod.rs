@@ -19,7 +19,7 @@ use std::path::Path;
 
 pub(crate) use crate::core::login::SSH_CONFIG;
 
-const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
+pub(crate) const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
 /// The longest path of a control socket. A unix socket's path has at most 107 bytes, and ssh
 /// appends 17 while it creates the socket.
@@ -196,6 +196,8 @@ pub(crate) struct SshRoute {
     pub bind: Option<String>,
     /// Through another host or a program, whose address the peer sees.
     pub is_proxied: bool,
+    /// The files with the host keys that were accepted.
+    pub known_hosts_files: Vec<String>,
 }
 
 /// How ssh reaches a peer by [`SSH_CONFIG`]. `None`: there is no such file, or ssh has no option
@@ -221,6 +223,16 @@ impl SshRoute {
         self.port.unwrap_or(USUAL_PORT)
     }
 
+    /// The name under which ssh looks for the peer's host key.
+    pub(crate) fn name_in_known_hosts(&self, peer: &HostName) -> String {
+        let host = self.host.as_deref().unwrap_or(peer.as_str()).to_lowercase();
+        match (&self.alias, self.port()) {
+            (Some(alias), _) => alias.clone(),
+            (None, USUAL_PORT) => host,
+            (None, port) => format!("[{host}]:{port}"),
+        }
+    }
+
     /// The options that lead another ssh to the same sshd.
     pub(super) fn options(&self) -> Vec<String> {
         let mut options = vec![format!("Port={}", self.port())];
@@ -239,7 +251,7 @@ impl SshRoute {
     }
 
     /// Reads the output of `ssh -G`.
-    fn of(shown: &str) -> SshRoute {
+    pub(super) fn of(shown: &str) -> SshRoute {
         let value = |name: &str| {
             let line = shown
                 .lines()
@@ -249,12 +261,20 @@ impl SshRoute {
                 .map(str::to_string)
         };
         let is_proxied = value("proxyjump").is_some() || value("proxycommand").is_some();
+        let mut known_hosts_files = Vec::new();
+        for files in [value("userknownhostsfile"), value("globalknownhostsfile")]
+            .iter()
+            .flatten()
+        {
+            known_hosts_files.extend(files.split(' ').map(|file| file.replace("~/", "/root/")));
+        }
         SshRoute {
             host: value("hostname"),
             port: value("port").and_then(|port| port.parse().ok()),
             alias: value("hostkeyalias"),
             bind: value("bindaddress"),
             is_proxied,
+            known_hosts_files,
         }
     }
 }
@@ -267,6 +287,7 @@ mod tests {
     fn what_ssh_shows_of_the_operators_config() {
         let shown = "host dom0-beta\nuser root\nhostname 192.0.2.7\nport 2222\nbindaddress 192.0.2.1\nproxycommand none\n";
         let route = SshRoute {
+            known_hosts_files: Vec::new(),
             host: Some("192.0.2.7".into()),
             port: Some(2222),
             alias: None,

@@ -19,10 +19,10 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::placement::{Home, Keeper};
 use crate::core::standby::accept::{AcceptedList, accept};
 use crate::core::xen::Toolstack;
+use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::store::domu_lists;
-use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -62,10 +62,6 @@ pub(crate) fn receive_list(
     if let Some(why) = host_state.drbd.conf_read_error() {
         return Err(Message::plain(why));
     }
-    // What `xl` has parsed for earlier lists is kept in a file, so that it need not be run again.
-    host_state
-        .config_reader
-        .import_cache(parsed_configs::read(system, ConfigCache::Lists));
     // Reads all configs in one go, instead of one for each domU of the list.
     host_state.all_configs(system);
     let standby = Standby {
@@ -75,11 +71,7 @@ pub(crate) fn receive_list(
         previous_list: domu_lists::read_received(system, peer).unwrap_or_default(),
     };
     let receipt = standby.take_list(&transfer)?;
-    parsed_configs::save(
-        system,
-        ConfigCache::Lists,
-        &host_state.config_reader.export_cache(),
-    );
+    memory::remember_this_host(system, &host_state, &transfer.fleet);
     Ok(Some(receipt))
 }
 

@@ -31,6 +31,7 @@ pub(super) fn ask(
         scopes: request_scopes(here),
         without_key: WithoutKey::AskNobody,
         earlier_failures: Vec::new(),
+        said_to_be_dead: Vec::new(),
     };
     if let Some(peer) = &args.peer {
         return fleet::ask_transitively(

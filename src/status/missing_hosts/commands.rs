@@ -1,5 +1,4 @@
-//! Chooses the `failover` commands to advise for the orphans of a dead host, and the host on which
-//! to type each.
+//! Chooses the `failover` commands to advise for the orphans of a dead host.
 //!
 //! Each orphan has at most one host to start on, and its data there is of one of three kinds:
 //!
@@ -10,19 +9,19 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::{Fleet, Orphan, Orphans};
+use crate::core::fleet::{Orphan, Orphans};
 use crate::core::names::{HostName, unique};
 use crate::msg;
 
 /// The commands that start the orphans.
-pub(super) fn failover_commands(fleet: &Fleet, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
+pub(super) fn failover_commands(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     // If a domU that may have been running would be skipped, `failover ALL` says what it needs.
     let skips_running_domu = orphans
         .skipped
         .iter()
         .any(|(_, why)| why.may_have_been_running());
     if skips_running_domu {
-        return vec![failover_all_if_dead(dead, &fleet.here.host)];
+        return vec![Advice::failover_all_if_dead(dead)];
     }
     let startable = startable_orphans(orphans);
     if startable.is_empty() {
@@ -35,24 +34,13 @@ pub(super) fn failover_commands(fleet: &Fleet, dead: &HostName, orphans: &Orphan
         return commands_that_accept_lost_writes(dead, orphans, &startable);
     }
     // One command is enough: `failover ALL` prints those for the orphans that it leaves.
-    let command = match startable[..] {
-        [(only, _)] => OwnCommand::failover(&only.domu),
-        _ => failover_all(dead),
-    };
-    // The first host on which an orphan is ready. This host is tried first.
-    let first_ready = fleet.inventories().into_iter().find(|inventory| {
-        let host = &inventory.host;
-        startable.iter().any(|(orphan, _)| orphan.is_ready_on(host))
-    });
-    let host = &first_ready.unwrap_or(&fleet.here).host;
-    vec![command.as_fix_if(msg!("{} is dead", dead)).on(host)]
-}
-
-/// The advice to type `failover ALL` on `host`, if `dead` is really dead.
-pub(super) fn failover_all_if_dead(dead: &HostName, host: &HostName) -> Advice {
-    failover_all(dead)
-        .as_fix_if(msg!("{} is dead", dead))
-        .on(host)
+    match startable[..] {
+        // That would only print the command for a domU that may have been stopped on purpose.
+        [(only, host)] if orphans.to_start.is_empty() => {
+            vec![Advice::failover_if_dead(dead, &only.domu).on(host)]
+        }
+        _ => vec![Advice::failover_all_if_dead(dead)],
+    }
 }
 
 /// The orphans that can start somewhere, each with that host.
@@ -68,39 +56,24 @@ fn startable_orphans(orphans: &Orphans) -> Vec<(&Orphan, &HostName)> {
 }
 
 /// The commands if no orphan is ready. They warn that writes may be lost.
-///
-/// Each orphan gets a `failover DOMU`. But after a power failure every domU is uncertain, so
-/// several uncertain ones on the same host share one `failover ALL`.
 fn commands_that_accept_lost_writes(
     dead: &HostName,
     orphans: &Orphans,
     startable: &[(&Orphan, &HostName)],
 ) -> Vec<Advice> {
-    let failover_all = failover_all(dead);
     let condition = msg!("{} is dead and its last writes may be lost", dead);
     let mut commands = Vec::new();
     for &(orphan, host) in startable {
-        let uncertain_on_host: Vec<&Orphan> = orphans
-            .to_start
-            .iter()
-            .filter(|other| other.is_uncertain_on(host))
-            .collect();
-        let is_one_of_several = uncertain_on_host.len() > 1 && uncertain_on_host.contains(&orphan);
-        let command = if is_one_of_several {
-            format!("{failover_all} --accept-old-data")
-        } else {
-            OwnCommand::failover(&orphan.domu).to_string()
-        };
-        commands.push(Advice::If(condition.clone(), command).on(host));
+        commands.push(
+            if orphan.is_uncertain_on(host) && orphans.to_start.contains(orphan) {
+                let command = format!("{} --accept-old-data", OwnCommand::failover_fleet(dead));
+                Advice::If(condition.clone(), command)
+            } else {
+                OwnCommand::failover(&orphan.domu)
+                    .as_fix_if(condition.clone())
+                    .on(host)
+            },
+        );
     }
     unique(commands)
-}
-
-fn failover_all(dead: &HostName) -> OwnCommand<'_> {
-    OwnCommand::FailoverAll {
-        host: dead,
-        dead: &[],
-        except: &[],
-        reason: None,
-    }
 }

@@ -9,12 +9,18 @@ mod commands;
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::drbd::DrbdVersion;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, Problem};
-use crate::core::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::fleet::{
+    Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, PlanLimits, Problem, RoomPlan,
+};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, has_host, join};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
 use crate::system::System;
-use commands::{failover_all_if_dead, failover_commands};
+use commands::failover_commands;
+
+/// The most hosts that get a line each for the orphans that can start there.
+const MAX_LINES_OF_HOSTS: usize = 4;
 
 /// What it takes to advise on the hosts that do not answer.
 pub(super) struct MissingHosts<'a> {
@@ -73,43 +79,61 @@ impl<'a> MissingHosts<'a> {
         if !self.fleet.may_be_dead(host) {
             return Vec::new();
         }
-        self.orphans_if_dead(host).to_start
+        let (orphans, _) = self.orphans_if_dead(host);
+        orphans.to_start
     }
 
     /// The domUs that would be down if the host were dead, sorted by what a failover does with
-    /// them. Pacemaker's are left out.
-    fn orphans_if_dead(&self, dead: &HostName) -> Orphans {
+    /// them, and its plan. Pacemaker's are left out.
+    fn orphans_if_dead(&self, dead: &HostName) -> (Orphans, RoomPlan) {
         let domus = self
             .domus
             .iter()
             .filter(|domu| !self.cluster_domus.contains(&domu.name));
-        Orphans::of(domus, std::slice::from_ref(dead))
+        let dead = std::slice::from_ref(dead);
+        let mut orphans = Orphans::of(domus.clone(), dead);
+        let limits = PlanLimits {
+            accepts_old_data: true,
+            tried: &[],
+        };
+        let plan = self.fleet.plan_failover(domus, dead, limits);
+        for orphan in &mut orphans.to_start {
+            if let Some(host) = plan.host_of(&orphan.domu) {
+                orphan.start_on = Some(host.clone());
+            }
+        }
+        (orphans, plan)
     }
 
     /// The advice for the case that the host is dead: what becomes of its domUs, the commands that
     /// start them, and what to do for the domUs that run on other hosts.
     fn advice_if_dead(&self, dead: &HostName) -> Vec<Advice> {
         let this_host = &self.fleet.here.host;
-        let mut orphans = self.orphans_if_dead(dead);
+        let (mut orphans, plan) = self.orphans_if_dead(dead);
         orphans
             .to_start
             .retain(|orphan| !self.needs_only_a_start(&orphan.domu));
         let mut advice = Vec::new();
         advice.extend(self.what_pacemaker_starts(dead));
-        advice.extend(self.where_they_can_start(&orphans.to_start));
+        advice.extend(self.where_they_can_start(&orphans.to_start, &plan));
         advice.extend(why_some_are_skipped(&orphans));
         let failovers = match self.what_has_no_config(dead) {
             Some(sentence) => {
                 advice.push(sentence);
                 // `failover ALL` first makes the missing copies of configs, if it can. So it may
                 // start these domUs after all, and otherwise says what is wrong.
-                vec![failover_all_if_dead(dead, this_host)]
+                vec![Advice::failover_all_if_dead(dead)]
             }
-            None => failover_commands(self.fleet, dead, &orphans),
+            None => failover_commands(dead, &orphans),
         };
-        let for_next_starts = self.advice_for_next_starts(dead, &failovers);
+        // The failover of the fleet also saves that the host is dead.
+        let has_fleet_failover = failovers
+            .iter()
+            .any(|advice| !matches!(advice, Advice::On(..)));
         advice.extend(failovers);
-        advice.extend(for_next_starts);
+        if !has_fleet_failover {
+            advice.extend(self.advice_for_next_starts(dead));
+        }
         // A command for this host needs no "(on HOST)".
         advice
             .iter()
@@ -137,7 +161,7 @@ impl<'a> MissingHosts<'a> {
             return None;
         }
         Some(Advice::Do(msg!(
-            "These were running there, and have no usable config here: {}",
+            "These were running there, and no host that answers has their config: {}",
             join(without_config, ", ")
         )))
     }
@@ -160,23 +184,15 @@ impl<'a> MissingHosts<'a> {
     }
 
     /// The advice for domUs that run on a survivor, and would wait for the dead host at their next
-    /// start. `failover ALL` on that survivor prevents this, by declaring the host dead.
-    ///
-    /// `failovers` are the commands that are advised already. If one of them is for a host with a
-    /// disk of the domU, the domU needs no further command.
-    fn advice_for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
-        let (mut domus, mut commands) = (Vec::new(), Vec::new());
-        for domu in self
-            .domus
-            .iter()
-            .filter(|domu| !self.cluster_domus.contains(&domu.name))
-        {
-            if let Some(runner) = domu.current_host()
-                && would_wait_for(runner, dead)
-                && !is_any_typed_on_disk_host(failovers, domu)
-            {
+    /// start. A failover prevents this, by declaring the host dead.
+    fn advice_for_next_starts(&self, dead: &HostName) -> Vec<Advice> {
+        let mut domus = Vec::new();
+        for domu in self.domus {
+            let would_wait = domu
+                .current_host()
+                .is_some_and(|runner| would_wait_for(runner, dead));
+            if would_wait && !self.cluster_domus.contains(&domu.name) {
                 domus.push(&domu.name);
-                commands.push(failover_all_if_dead(dead, runner.host));
             }
         }
         if domus.is_empty() {
@@ -186,12 +202,17 @@ impl<'a> MissingHosts<'a> {
             "These would wait for it at their next start: {}",
             join(domus, ", ")
         );
-        [vec![Advice::Do(text)], unique(commands)].concat()
+        vec![Advice::Do(text), Advice::failover_all_if_dead(dead)]
     }
 
     /// Says for each host which orphans can start there: first those with the newest data, then
     /// those that may lack the last writes. A last sentence names those that can start nowhere.
-    fn where_they_can_start(&self, orphans: &[Orphan]) -> Vec<Advice> {
+    fn where_they_can_start(&self, orphans: &[Orphan], plan: &RoomPlan) -> Vec<Advice> {
+        let lacks_room =
+            |orphan: &Orphan| plan.without_room.iter().any(|it| it.domu == orphan.domu);
+        let (without_room, orphans): (Vec<_>, Vec<_>) =
+            orphans.iter().cloned().partition(lacks_room);
+        let orphans = &orphans;
         let mut lines = Vec::new();
         for inventory in self.fleet.inventories() {
             let host = &inventory.host;
@@ -205,6 +226,18 @@ impl<'a> MissingHosts<'a> {
                     domus
                 ));
             }
+        }
+        // In a large fleet nearly every domU has another standby.
+        if lines.len() > MAX_LINES_OF_HOSTS
+            && orphans.iter().all(|it| it.maybe_old_disk_state.is_none())
+        {
+            let starts = orphans
+                .iter()
+                .filter_map(|it| Some(msg!("{} on {}", it.domu, it.start_on.as_ref()?)));
+            lines = vec![msg!("Can start: {}", Message::join(starts, ", "))];
+        }
+        if let Some(domus) = orphan_names(&without_room, |_| true) {
+            lines.push(msg!("No room for: {}", domus));
         }
         if let Some(domus) = orphan_names(orphans, |orphan| orphan.start_on.is_none()) {
             lines.push(msg!(
@@ -230,15 +263,6 @@ fn why_some_are_skipped(orphans: &Orphans) -> Vec<Advice> {
         }
     }
     sentences
-}
-
-/// Whether one of the commands is to be typed on a host that has a disk of the domU.
-fn is_any_typed_on_disk_host(commands: &[Advice], domu: &Domu<'_>) -> bool {
-    let has_disk = |on: &DomuOnHost<'_>| on.disks.iter().any(|disk| !disk.is_diskless());
-    commands.iter().any(|command| match command {
-        Advice::On(host, _) => domu.hosts.iter().any(|on| on.host == host && has_disk(on)),
-        _ => false,
-    })
 }
 
 /// Whether the domU that runs on `runner` would wait for `dead` at its next start, unless that host

@@ -235,7 +235,7 @@ fn the_environment_is_no_way_in() {
 }
 
 /// Scripts for a host without domUs. Any command that changes something creates the file `/trap`.
-fn xen_that_only_answers(dom0: &Dom0) {
+pub fn xen_that_only_answers(dom0: &Dom0) {
     let trap = dom0.at("/trap").display().to_string();
     let spring = format!("*) echo \"$0 $*\" >> {trap}; exit 1;;");
     dom0.write_program(

@@ -18,4 +18,5 @@ mod managed_site;
 mod moves;
 mod ping;
 mod setup;
+mod setup_all;
 mod two_networks;

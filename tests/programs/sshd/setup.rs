@@ -155,13 +155,13 @@ fn a_key_that_cannot_work_is_told_before_anything_is_shown() {
 
 /// Root's ordinary ssh on the first host, with its own key and config. A script named `ssh` adds
 /// them.
-struct OwnSsh {
+pub struct OwnSsh {
     key: std::path::PathBuf,
 }
 
 impl OwnSsh {
-    fn new(fleet: &Fleet) -> OwnSsh {
-        let (alpha, beta) = (fleet.alpha(), fleet.beta());
+    pub fn new(fleet: &Fleet) -> OwnSsh {
+        let alpha = fleet.alpha();
         let key = alpha.at("/root/.ssh/id_ed25519");
         keygen(&key, "root@dom0-alpha");
         let config = format!(
@@ -184,10 +184,12 @@ impl OwnSsh {
         );
         // An ordinary login, which refuses commands that would change files of this machine's root.
         let guard = "case \\\"$SSH_ORIGINAL_COMMAND\\\" in */root/*|/usr/local/bin/*) echo our own root >&2; exit 99;; esac; exec sh -c \\\"$SSH_ORIGINAL_COMMAND\\\"";
-        beta.authorise(&format!(
-            "command=\"{guard}\" {}",
-            alpha.read("/root/.ssh/id_ed25519.pub").trim()
-        ));
+        for peer in &fleet.dom0s[1..] {
+            peer.authorise(&format!(
+                "command=\"{guard}\" {}",
+                alpha.read("/root/.ssh/id_ed25519.pub").trim()
+            ));
+        }
         OwnSsh { key }
     }
 }

@@ -198,6 +198,46 @@ impl Lab {
         lab
     }
 
+    /// Hosts h01, h02 and so on, which run and boot the domUs g001, g002 and so on in turn. The
+    /// standbys of each host's domUs are scattered over the others. `setup ALL` has connected them.
+    pub fn scattered(generation: DrbdVersion, host_count: u32, guest_count: u32) -> Lab {
+        let lab = Lab::new(1);
+        let hosts: Vec<String> = (1..=host_count).map(|n| format!("h{n:02}")).collect();
+        for host in &hosts {
+            lab.host(host, generation, Toolstack::Xl);
+            lab.with(|f| f.host_mut(host).memory = 65536);
+            lab.with(|f| f.host_mut(host).root_ssh = true);
+        }
+        for index in 0..guest_count {
+            let distance = 1 + (index / host_count) % (host_count - 1);
+            let [home, standby] =
+                [index, index + distance].map(|n| hosts[(n % host_count) as usize].as_str());
+            let (domu, minor) = (Lab::guest_name(index + 1), index + 1);
+            lab.resource(&domu, minor, &[home, standby]);
+            lab.configure(&domu, |conf| conf.fencing = Fencing::ResourceOnly);
+            let disk = DiskForm::Script.line(&domu, minor, "xvda");
+            lab.domu(&domu, 64, &[&disk], &[home, standby]);
+            let config = lab.file(home, &format!("/etc/xen/{domu}.cfg"));
+            lab.put(
+                home,
+                &format!("/etc/xen/drbd-auto/{domu}.cfg"),
+                &config.expect("its config"),
+            );
+            let table = lab
+                .file(home, "/etc/xen/migrate-tab.txt")
+                .unwrap_or_default();
+            lab.put(
+                home,
+                "/etc/xen/migrate-tab.txt",
+                &format!("{table}{domu}  {standby}\n"),
+            );
+            lab.start(home, &domu);
+        }
+        let ran = lab.run(&hosts[0], &["xen-migrate", "setup", "ALL", "--install"]);
+        assert_eq!(ran.code, 0, "{}", ran.err);
+        lab
+    }
+
     /// The name of a domU of [`Lab::pair_with_guests`], and of its resource. The first has number
     /// 1.
     pub fn guest_name(number: u32) -> String {

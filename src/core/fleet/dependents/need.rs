@@ -91,7 +91,7 @@ impl RemoteUse<'_> {
         let this_host_stays = false;
         votes.add(configured.has_diskless_volume(), this_host_stays);
         for third in &self.third_links {
-            if configured.counts_vote_of(&third.hosts) {
+            if configured.is_helped_to_quorum_by(&third.hosts) {
                 votes.add(third.is_diskless, staying.contains(third));
             }
         }

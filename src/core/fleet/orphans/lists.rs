@@ -14,7 +14,7 @@ use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, sel
 use std::collections::BTreeSet;
 
 impl Fleet {
-    /// The domUs that should run by the lists of the dead hosts, and that no survivor could start:
+    /// The domUs that were running on the dead hosts or should run by their lists, and that no survivor could start:
     /// none has a config, a disk, a domain or a state entry of them, or only those of a namesake.
     /// Those that are off are left out.
     pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
@@ -32,9 +32,19 @@ impl Fleet {
             let is_missing = if domu.is_namesake_in_list(host, listed) {
                 !listed.mark.as_ref().is_some_and(|mark| mark.off)
             } else {
-                !domu.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !domu.is_kept_off()
+                domu.is_unknown_to_survivors()
             };
             if is_missing {
+                without_config.insert(domu.name);
+            }
+        }
+
+        // The lists here have only the domUs of which this host is a standby.
+        let remembered = dead
+            .iter()
+            .flat_map(|host| self.here.remembered.domus_on(host));
+        for domu in self.domus_named(&Vec::from_iter(remembered)) {
+            if domu.is_unknown_to_survivors() {
                 without_config.insert(domu.name);
             }
         }
@@ -43,6 +53,10 @@ impl Fleet {
 }
 
 impl Domu<'_> {
+    fn is_unknown_to_survivors(&self) -> bool {
+        !self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !self.is_kept_off()
+    }
+
     /// What the lists that `host` has received say about starting the domU there. `None` stands for
     /// this host.
     pub(crate) fn failover_selection(&self, host: Option<&HostName>) -> Selection {

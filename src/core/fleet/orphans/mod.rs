@@ -9,13 +9,19 @@
 //!    the dead hosts sent to their standbys earlier (`lists.rs`).
 //! 4. Would the gate of that host refuse the start? Each host says so in its inventory.
 //!
+//! For the whole fleet, `plan.rs` then shares them out, and `room.rs` fits them into the memory.
+//!
 //! Throughout, `dead` are the hosts that the failover is for. Other hosts may have given no answer
 //! either, but they may still be running domUs.
 
 mod case;
 mod lists;
+mod plan;
+mod room;
 mod start_host;
 
+pub(crate) use plan::PlanLimits;
+pub(crate) use room::RoomPlan;
 pub use start_host::Orphan;
 
 use self::case::OrphanCase;
@@ -65,7 +71,7 @@ impl Orphans {
         // These are added last, so that they start after the others.
         let mut awaiting_autostart = Vec::new();
         for domu in domus {
-            if !domu.depends_on_any(dead) || domu.is_alive_without(dead) {
+            if !domu.is_orphan(dead) {
                 continue;
             }
             let name = domu.name.clone();
@@ -165,6 +171,10 @@ impl Domu<'_> {
         with_config
             .flat_map(|on_host| &on_host.disks)
             .any(is_floating_and_cut_off)
+    }
+
+    fn is_orphan(&self, dead: &[HostName]) -> bool {
+        self.depends_on_any(dead) && !self.is_alive_without(dead)
     }
 
     fn depends_on_any(&self, dead: &[HostName]) -> bool {

@@ -48,12 +48,9 @@ impl RehearsedGuest<'_, '_> {
             return self.fate_if_no_survivor_tries();
         };
         let mut starting_hosts = Vec::new();
-        for (position, survivor) in orphan.hosts.iter().enumerate() {
-            // A host without a disk, a config, a domain or a state entry of it takes no part.
-            if !survivor.has_more_than_table_entry() {
-                continue;
-            }
-            match self.outcome_on_survivor(&as_seen_from_host_at(orphan, position)) {
+        for seen in orphan.as_each_host_sees_it() {
+            let survivor = seen.here();
+            match self.outcome_on_survivor(&seen) {
                 SurvivorOutcome::Starts => starting_hosts.push(survivor.host.clone()),
                 SurvivorOutcome::LeavesAlone => {}
                 // One failure is enough, because the operator may choose this very survivor.
@@ -128,12 +125,4 @@ impl RehearsedGuest<'_, '_> {
         }
         SurvivorOutcome::LeavesAlone
     }
-}
-
-/// The domU as the host at this position of its `hosts` sees it. A [`Domu`] is seen from its first
-/// host, so that host is moved to the front.
-fn as_seen_from_host_at<'a>(domu: &Domu<'a>, position: usize) -> Domu<'a> {
-    let mut seen = domu.clone();
-    seen.hosts[..=position].rotate_right(1);
-    seen
 }

@@ -2,9 +2,8 @@
 //!
 //! The host is taken out of the fleet, and `failover ALL` is planned as it would be on each of the
 //! other hosts. The operator may type it on any of them, so a domU is at risk if it would fail on
-//! one that tries to start it. Only memory is pooled: what has no room on one host is left to the
-//! next. A domU that runs on another host is at risk, too, if it would lose its quorum or its only
-//! disk.
+//! one that tries to start it. A domU that runs on another host is at risk, too, if it would lose
+//! its quorum or its only disk.
 //!
 //! A *guest* is a domU on the host that dies, a *survivor* is any other host, and an *obstacle* is
 //! the reason why a domU would stay down. For each host that has guests:
@@ -13,7 +12,7 @@
 //! 2. [`guest`] finds the survivors that would start each guest, or else its obstacle, which
 //!    becomes a [`FailoverRisk`]. It asks [`config`] whether the guest would boot on a survivor,
 //!    and [`no_start`] for the reason if no survivor even tries.
-//! 3. [`memory`] checks that the survivors have room for the guests that would start.
+//! 3. The guests that would start are fitted into the memory as by `failover --fleet`.
 //! 4. [`disks`] tells whether a guest would hang where it is, if another host died instead.
 //!
 //! [`restart`] asks the same of the host that has the domU now.
@@ -25,7 +24,6 @@ mod config;
 mod disks;
 mod guest;
 mod hosts;
-mod memory;
 mod no_start;
 mod restart;
 
@@ -33,11 +31,11 @@ use super::failover_risk::{FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer};
 use super::location::{Domu, Location};
 use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DomuOnHost, RoomPlan};
 use crate::core::names::{DomuName, HostName, unique};
 use disks::{lost_disk, lost_quorum};
 use guest::{GuestFate, RehearsedGuest};
 use hosts::RehearsedHosts;
-use memory::{RehearsedStart, memory_shortage};
 use restart::RestartRisk;
 use std::collections::{BTreeMap, HashSet};
 
@@ -49,6 +47,8 @@ type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
 pub(crate) struct Rehearsal {
     /// The domUs that were rehearsed, each with its host.
     pub domus_with_host: Vec<(DomuName, HostName)>,
+    /// The host on which each of them would start, if any.
+    pub planned_hosts: BTreeMap<DomuName, HostName>,
     pub risks: Vec<FailoverRisk>,
     pub shortages: Vec<MemoryShortage>,
     /// What would go wrong at the next start of a domU on its own host.
@@ -135,16 +135,18 @@ impl Rehearsal {
             let names = guests.iter().map(|domu| &domu.name);
             fleet.domus_named(names)
         });
-        let mut starts = Vec::new();
+        let mut requests = Vec::new();
         for (position, domu) in guests.iter().enumerate() {
             self.domus_with_host.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
             let orphan = orphans.as_ref().map(|orphans| &orphans[position]);
             match guest.fate(orphan) {
-                GuestFate::StartsOn(starting_hosts) => starts.push(RehearsedStart {
-                    guest,
-                    starting_hosts,
-                }),
+                GuestFate::StartsOn(starting_hosts) => {
+                    let domain = domu.on(dead).and_then(DomuOnHost::domain);
+                    let present_mib = domain.map_or(0, |domain| domain.memory);
+                    requests
+                        .extend(orphan.and_then(|it| it.room_request(starting_hosts, present_mib)));
+                }
                 GuestFate::LeftToUnaskedHost => {}
                 GuestFate::StaysDown(obstacle) => self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
@@ -153,13 +155,13 @@ impl Rehearsal {
                 }),
             }
         }
-        // The operator may begin on any survivor. Report the first order that runs out of memory.
-        for first in 0..hosts.inventories.len() {
-            if let Some(shortage) = memory_shortage(hosts, first, dead, starts.clone()) {
-                self.shortages.push(shortage);
-                break;
-            }
-        }
+        let free = survivors
+            .as_ref()
+            .map(Fleet::free_memory)
+            .unwrap_or_default();
+        let plan = RoomPlan::new(requests, &free);
+        self.shortages.extend(MemoryShortage::of(dead, &plan));
+        self.planned_hosts.extend(plan.starts);
     }
 
     /// Adds a risk for each other host whose death would make the domU hang on its own `host`.

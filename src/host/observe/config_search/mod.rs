@@ -168,7 +168,7 @@ impl HostState {
         let paths = config_paths(system, &[domu]);
         let path = paths.iter().find(|path| stem(path) == domu.as_str())?;
         let file = ConfigText::open(system, path).ok()?;
-        (!self.config_reader.is_cached(&file)).then_some(file)
+        (!self.config_reader.is_cached(system, &file)).then_some(file)
     }
 
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking

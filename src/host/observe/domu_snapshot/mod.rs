@@ -172,7 +172,7 @@ impl HostState {
             && let Some(answer) = answers.next()
         {
             self.config_reader
-                .cache_dry_run_output(toolstack, file, answer);
+                .cache_dry_run_output(system, toolstack, file, answer);
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl HostStateCache {
             table: migrate_tab::read(system)?,
             status_file: status_file::read(system, &self.host)?,
             domains,
-            drbd: drbd.with_current_replicas(system),
+            drbd: drbd.with_current_replicas(system).with_tiebreakers(system),
             interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),
             host: self.host,
             toolstack: self.toolstack,

@@ -9,7 +9,8 @@ mod scope_filter;
 
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
 use crate::core::migrate_tab::TableEntry;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::status_file::{Moment, StateFile};
@@ -17,7 +18,7 @@ use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::{
-    autostart_files, domu_lock, domu_notes, maintenance, resyncs, shutdown_mark,
+    autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
@@ -64,9 +65,18 @@ pub(crate) fn take_inventory(
     let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
     let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
     // The hosts that were declared dead, each with the disks for which that still counts.
-    let dead_hosts = host_state
+    let mut dead_hosts = host_state
         .drbd
         .valid_dead_declarations(system, needs_metadata);
+    // A declaration without disks cannot lapse, so it ends when its host is retired.
+    dead_hosts.retain(|dead| {
+        !dead.disks.is_empty()
+            || has_host(&peers, &dead.host)
+            || has_host(
+                &remembered_fleet::read(system).other_hosts(&host_state.host),
+                &dead.host,
+            )
+    });
     let mut taken_over = host_state.takeovers_in_force(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));
     // The disks that DRBD calls only Consistent, although no absent host has newer data.
@@ -131,6 +141,11 @@ pub(crate) fn take_inventory(
         domu: entry.domu,
         hosts: entry.hosts,
     };
+    let remembered = if scope.domus.is_empty() {
+        remembered_fleet::read(system)
+    } else {
+        RememberedFleet::default()
+    };
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
     Ok(Inventory {
@@ -166,7 +181,10 @@ pub(crate) fn take_inventory(
         configs,
         health: health.map(Box::new),
         host: host_state.host,
+        remembered,
         // Added by the commands that need them.
+        accepts_commands: false,
+        notifier: None,
         failover_refusals: BTreeMap::new(),
         unmanaged_domains: vec![],
         disk_users: vec![],

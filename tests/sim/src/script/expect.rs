@@ -16,6 +16,17 @@ impl Player {
                 (ran.killed || ran.code.to_string() != *code)
                     .then(|| format!("{} ended with {}", ran.command, ran.code))
             }
+            ["lines", most] => {
+                let most: usize = most.parse().map_err(|_| "not a number")?;
+                let count = last()?.out.lines().count() + last()?.err.lines().count();
+                (count > most).then(|| format!("it printed {count}"))
+            }
+            ["ran", count, program] => {
+                let mark = format!("] run {program} ");
+                let journal = self.lab.journal();
+                let seen = journal.lines().filter(|line| line.contains(&mark)).count();
+                (seen.to_string() != *count).then(|| format!("it ran {seen} times"))
+            }
             ["killed"] => (!last()?.killed).then(|| "it was not killed".to_string()),
             ["says", ..] | ["silent", ..] => {
                 let (kind, text) = kind.split_once(' ').unwrap_or((kind, ""));

@@ -26,6 +26,10 @@ pub fn set_up(start: &str) -> Result<Lab, String> {
                 let count = count.parse().map_err(|_| "not a number")?;
                 lab = Lab::pair_with_guests(drbd_version(g)?, count)
             }
+            ["scattered", g, hosts, guests] => {
+                let number = |word: &str| word.parse().map_err(|_| "not a number");
+                lab = Lab::scattered(drbd_version(g)?, number(hosts)?, number(guests)?)
+            }
             ["article"] => lab = Lab::article(),
             _ => apply(&lab, &words, line)
                 .map_err(|why| format!("start:{}: {why}: {line}", n + 1))?,

@@ -1,0 +1,206 @@
+//! Runs a command that was typed on a peer whose key has `--fleet`, and cancels it on request.
+//!
+//! The words are parsed like a command line, and only what [`is_passable`] accepts is run. The
+//! command makes all its usual checks.
+
+use clap::Parser;
+
+use crate::applets::arguments::Applet;
+use crate::applets::{typed, xen_migrate};
+use crate::cli::common::GlobalOptions;
+use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::exit::Exit;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join};
+use crate::core::protocol::PassedCommand;
+use crate::core::status_file::Moment;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::messages::Language;
+use crate::msg;
+use crate::peer::passed_command::OutputLine;
+use crate::system::Console;
+use crate::system::LockSignal;
+use crate::system::System;
+use crate::system::To;
+use crate::system::quoted;
+use crate::system::shortened;
+
+/// How many commands can be cancelled at a time. Each holds one of so many locks, because the file
+/// of a lock is never deleted.
+const LOCK_COUNT: usize = 64;
+
+/// Runs the command, and returns its exit code. Its output goes to `own_console`, for the peer.
+pub(super) fn run(
+    context: Context<'_>,
+    own_console: &dyn Console,
+    peer: &HostName,
+    command: &PassedCommand,
+) -> Result<i32, Message> {
+    let system = context.system;
+    let line = join(command.words.iter().map(|word| quoted(word)), " ");
+    system.log(&format!("migrate2: {peer} asks: xen-migrate {line}"));
+
+    let argv = [&["xen-migrate".to_string()], &command.words[..]].concat();
+    let cli = XenMigrateCli::try_parse_from(&argv)
+        .map_err(|_| msg!("this xen-migrate does not understand: {}", line))?;
+    if !is_passable(&cli) {
+        return Err(msg!("this has to be typed on the host itself: {}", line));
+    }
+    let verb = cli.verb.clone();
+    let typed = typed::command(&Applet::XenMigrate(cli), &argv);
+
+    let purpose = lock_purpose(peer, command.id);
+    let _lock = lock_names().find_map(|name| {
+        // Taking a lock that is held costs a wait.
+        let is_free = system.lock_holder(&name).is_none();
+        is_free.then(|| system.lock(&name, &purpose).ok())?
+    });
+
+    let language = Language::english_or_french(command.is_french);
+    let console = PeerConsole {
+        own_console,
+        language: language.read_elsewhere(Some(&hostname::host(system)?)),
+    };
+    let requester = match &command.user {
+        Some(user) => format!("{} on {peer}", shortened(user, 100)),
+        None => peer.to_string(),
+    };
+    let context = Context {
+        console: &console,
+        asked_by: None,
+        requester: Some(&requester),
+        typed_command: typed.as_ref(),
+        ..context
+    };
+    Ok(xen_migrate::run(context, &verb).unwrap_or_else(|failure| {
+        context.err(msg!("{}: {}", "xen-migrate", failure.text()));
+        failure.exit.code()
+    }))
+}
+
+/// Sends SIGTERM to a command of this peer. Fails if there is no such command.
+pub(super) fn cancel(system: &dyn System, peer: &HostName, id: u64) -> Exit {
+    let purpose = lock_purpose(peer, id);
+    for name in lock_names() {
+        let is_wanted = system
+            .lock_holder(&name)
+            .is_some_and(|holder| holder.purpose == purpose);
+        if is_wanted && matches!(system.signal_lock_holder(&name, LockSignal::Stop), Ok(true)) {
+            return Exit::Done;
+        }
+    }
+    Exit::Failed
+}
+
+fn lock_names() -> impl Iterator<Item = String> {
+    (0..LOCK_COUNT).map(|number| format!("passed-command-{number}"))
+}
+
+fn lock_purpose(peer: &HostName, id: u64) -> String {
+    format!("command {id} of {peer}")
+}
+
+/// Whether a peer may have this run: a command for named domUs, or this host's part of a failover.
+fn is_passable(cli: &XenMigrateCli) -> bool {
+    // With `--root` or `--path`, the peer could choose the programs that run here.
+    let GlobalOptions {
+        root: None,
+        path: None,
+        toolstack: None,
+        requester: None,
+        remote_reader: None,
+    } = cli.everywhere
+    else {
+        return false;
+    };
+    match &cli.verb {
+        XenMigrateVerb::Failover(args) => args.part.is_part() && args.part.on.is_none(),
+        verb => verb.guest_verb().is_some(),
+    }
+}
+
+/// Sends the output to the peer.
+struct PeerConsole<'a> {
+    own_console: &'a dyn Console,
+    language: Language,
+}
+
+impl PeerConsole<'_> {
+    fn send(&self, line: &OutputLine) {
+        let json = serde_json::to_string(line).unwrap_or_default();
+        self.own_console.say(To::Err, &json);
+    }
+}
+
+impl Console for PeerConsole<'_> {
+    fn say(&self, to: To, text: &str) {
+        for line in text.split('\n').map(String::from) {
+            self.send(&match to {
+                To::Out => OutputLine::Out(line),
+                To::Machine => OutputLine::Machine(line),
+                _ => OutputLine::Err(line),
+            });
+        }
+    }
+
+    fn language(&self) -> &Language {
+        &self.language
+    }
+
+    fn format_time(&self, at: Moment) -> String {
+        self.own_console.format_time(at)
+    }
+
+    fn report_progress(&self, domu: &DomuName, sent_bytes: u64, memory_bytes: u64) {
+        let domu = domu.clone();
+        self.send(&OutputLine::Progress {
+            domu,
+            sent_bytes,
+            memory_bytes,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn passes(line: &str) -> bool {
+        let words = ["xen-migrate"].into_iter().chain(line.split(' '));
+        is_passable(&XenMigrateCli::try_parse_from(words).unwrap())
+    }
+
+    #[test]
+    fn a_peer_may_only_act_on_named_domus() {
+        for line in [
+            "start web db",
+            "stop web --timeout 1m",
+            "migrate web beta --json",
+            "reverse web",
+            "check web --sync",
+            "history web",
+            "failover ALL --host alpha --reason off --yes --share web",
+        ] {
+            assert!(passes(line), "{line}");
+        }
+        for line in [
+            "start web --path /tmp",
+            "--root /tmp start web",
+            "start web --requester nobody",
+            "migrate ALL",
+            "migrate web --shutdown",
+            "reverse web --evacuated",
+            "check web --replace-config",
+            "check",
+            "status --notify /bin/sh",
+            "setup ALL --install",
+            "forget web",
+            "migrate2 --fleet",
+            "failover web --reason off",
+            "failover ALL --host alpha --reason off --share web --on beta",
+        ] {
+            assert!(!passes(line), "{line}");
+        }
+    }
+}

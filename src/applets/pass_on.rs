@@ -1,0 +1,242 @@
+//! Passes a command for named domUs to the hosts on which it works, if that is not this one.
+//!
+//! [`GuestVerb`] decides where each domU's part belongs. A host that does not accept commands from
+//! here gets none: the command then runs here, and its refusal says where to type it.
+
+use std::cell::LazyCell;
+
+use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
+
+use crate::applets::{migrate, xen_migrate};
+use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::placement::is_own_entry;
+use crate::core::right_host::{GuestVerb, LocalTraces};
+use crate::fleet;
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::{hostname, inspect};
+use crate::host::placement;
+use crate::host::store::{history, migrate_tab, status_file};
+use crate::migration::recover;
+use crate::msg;
+use crate::peer::ssh;
+use crate::system::System;
+
+/// The part of a command that one host carries out.
+struct HostPart {
+    /// `None`: this host.
+    host: Option<HostName>,
+    domus: Vec<DomuName>,
+}
+
+/// The domUs of a command, and the target of `migrate` if it names one.
+struct NamedDomus {
+    domus: Vec<DomuName>,
+    to: Option<HostName>,
+    is_json: bool,
+}
+
+/// Runs the command where it belongs, and returns its exit code. `None`: all of it belongs here.
+pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) -> Option<i32> {
+    let guest_verb = verb.guest_verb().filter(|_| context.requester.is_none())?;
+    let named = named_domus(context, verb)?;
+    let (us, parts) = split_by_host(context, guest_verb, &named)?;
+    // The JSON of a command is one document, or has one end.
+    if parts.iter().all(|part| part.host.is_none()) || (named.is_json && parts.len() > 1) {
+        return None;
+    }
+
+    let mut command = verb_and_options(argv)?;
+    command.extend(named.to.iter().map(|to| format!("--to={to}")));
+    let is_quiet = command.iter().any(|word| word == "--quiet");
+    let mut exits = Vec::new();
+    for HostPart { host, domus } in parts {
+        if context.should_stop() {
+            context.err(msg!("{}: cancelled", join(&domus, ", ")));
+            exits.push(Exit::Failed);
+            continue;
+        }
+        if !is_quiet {
+            context.err(msg!("On {}:", host.as_ref().unwrap_or(&us)));
+        }
+        let mut words = command.clone();
+        words.extend(domus.iter().map(DomuName::to_string));
+        let result = match &host {
+            Some(host) => fleet::pass_command(context, &us, host, words),
+            None => run_here(context, &words),
+        };
+        exits.push(result.unwrap_or_else(|failure| {
+            context.err(failure.text());
+            failure.exit
+        }));
+    }
+    Some(recover::combined_exit(&exits).code())
+}
+
+fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {
+    let argv = [&["xen-migrate".to_string()], words].concat();
+    let cli = XenMigrateCli::try_parse_from(argv).map_err(failed)?;
+    xen_migrate::run(context, &cli.verb).map(Exit::from_code)
+}
+
+fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus> {
+    let mut to = None;
+    let (domus, is_json) = match verb {
+        XenMigrateVerb::Start(args) => (args.domus.clone(), false),
+        XenMigrateVerb::Stop(args) => (args.domus.clone(), false),
+        XenMigrateVerb::Migrate(args) => {
+            let args = migrate::with_last_word_as_target(context, args);
+            to = args.to;
+            (args.which.selected_domus([]), args.which.json)
+        }
+        XenMigrateVerb::Reverse(args) => (args.which.selected_domus([]), args.which.json),
+        XenMigrateVerb::Check(args) => {
+            let domus: Option<_> = args.domus.iter().map(|word| word.parse().ok()).collect();
+            (domus?, args.json)
+        }
+        XenMigrateVerb::History(args) => (Vec::from_iter(args.domu.clone()), args.json),
+        _ => return None,
+    };
+    Some(NamedDomus {
+        domus: unique(domus),
+        to,
+        is_json,
+    })
+}
+
+/// The name of this host, and the parts of the command in the order in which they are to run.
+fn split_by_host(
+    context: Context<'_>,
+    verb: GuestVerb,
+    named: &NamedDomus,
+) -> Option<(HostName, Vec<HostPart>)> {
+    let foreign = domus_of_other_hosts(context, verb, named)?;
+    if foreign.is_empty() {
+        return None;
+    }
+    let fleet = fleet::ask_all(context, &foreign).ok()?;
+    let mut parts: Vec<HostPart> = Vec::new();
+    for name in &named.domus {
+        let domu = fleet.domu(name);
+        let host = verb
+            .right_host(&domu)
+            .filter(|host| foreign.contains(name) && fleet.accepts_commands(host))
+            .map(|host| fleet.contact_name_of(host).clone());
+        // `start db web` means that order. Other commands plan the domUs of one host together.
+        let keeps_order = matches!(verb, GuestVerb::Start | GuestVerb::Stop);
+        let first_open = if keeps_order {
+            parts.len().saturating_sub(1)
+        } else {
+            0
+        };
+        match parts[first_open..]
+            .iter_mut()
+            .find(|part| part.host == host)
+        {
+            Some(part) => part.domus.push(name.clone()),
+            None => parts.push(HostPart {
+                host,
+                domus: vec![name.clone()],
+            }),
+        }
+    }
+    Some((fleet.here.host, parts))
+}
+
+/// The domUs for which the command does nothing on this host. `None` if that cannot be told: the
+/// command itself then reports why.
+fn domus_of_other_hosts(
+    context: Context<'_>,
+    verb: GuestVerb,
+    named: &NamedDomus,
+) -> Option<Vec<DomuName>> {
+    let system = context.system;
+    let mut domus = named.domus.clone();
+    if verb == GuestVerb::History {
+        let (records, _) = crate::core::history::parse(&history::read(system).ok()?);
+        domus.retain(|domu| records.iter().all(|record| record.domu != *domu));
+    }
+    let us = hostname::host(system).ok()?;
+    // Without a key nothing can be passed on.
+    if !ssh::has_key(system, &us) {
+        return None;
+    }
+    let table = migrate_tab::read(system).ok()?;
+    let state_file = status_file::read(system, &us).ok()?;
+    let host_state = LazyCell::new(|| inspect::host_state_without_drbd(system, context.toolstack));
+
+    let mut foreign = Vec::new();
+    for domu in domus {
+        let has_own_entry = table.faulty_line(&domu).is_some()
+            || table
+                .entry(&domu)
+                .is_some_and(|entry| is_own_entry(&us, &entry.hosts));
+        let entry = state_file.state_entry(&domu);
+        let acts_here = match verb.acts_here_by_files(has_own_entry, entry, named.to.as_ref()) {
+            Some(acts_here) => acts_here,
+            None => verb.acts_here_by(local_traces(system, host_state.as_ref().ok()?, &domu)),
+        };
+        if !acts_here {
+            foreign.push(domu);
+        }
+    }
+    Some(foreign)
+}
+
+fn local_traces(system: &dyn System, host_state: &HostState, domu: &DomuName) -> LocalTraces {
+    LocalTraces {
+        has_domain: host_state.has_domain(domu),
+        is_known: host_state.knows_domu(system, domu),
+        is_off: placement::marks(system)
+            .get(domu)
+            .is_some_and(|mark| mark.off),
+    }
+}
+
+/// The verb and the options that were typed, each as one word. Those that are about this host or
+/// its terminal are left out, and so is `--to`, which may have been typed without its name.
+fn verb_and_options(argv: &[String]) -> Option<Vec<String>> {
+    let definition = XenMigrateCli::command();
+    let matches = definition.clone().try_get_matches_from(argv).ok()?;
+    let (verb, typed) = matches.subcommand()?;
+    let mut words = vec![verb.to_string()];
+    for option in definition.find_subcommand(verb)?.get_arguments() {
+        let id = option.get_id().as_str();
+        let Some(name) = option
+            .get_long()
+            .filter(|name| !["color", "to"].contains(name))
+        else {
+            continue;
+        };
+        if typed.value_source(id) != Some(ValueSource::CommandLine) {
+            continue;
+        }
+        if matches!(option.get_action(), ArgAction::SetTrue) {
+            words.push(format!("--{name}"));
+            continue;
+        }
+        for value in typed.get_raw(id)? {
+            words.push(format!("--{name}={}", value.to_str()?.trim()));
+        }
+    }
+    Some(words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_typed_options_are_passed_without_those_of_this_host() {
+        let typed =
+            "xen-migrate --root /x migrate web -v --ignore cpu,memory --path /y --reason=-a --to b";
+        let argv: Vec<String> = typed.split(' ').map(String::from).collect();
+        let words = verb_and_options(&argv).unwrap().join(" ");
+        assert_eq!(
+            words,
+            "migrate --verbose --ignore=cpu --ignore=memory --reason=-a"
+        );
+    }
+}

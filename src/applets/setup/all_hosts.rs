@@ -1,0 +1,340 @@
+//! `xen-migrate setup ALL`: finds all hosts, and with `--install` connects each to every other.
+//!
+//! This host logs in to the others with root's own ssh, and has each do the same [`steps`]. A host
+//! that fails is named and left out, and the others are connected all the same.
+
+use super::steps::{self, AdmittedHost, SetupStep, StepReport};
+use super::{PROGRAM, program_here};
+use crate::cli::xen_migrate::SetupArgs;
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::{Message, ToMessage};
+use crate::core::migrate_tab;
+use crate::core::names::{HostName, has_host, join, unique};
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::migration;
+use crate::msg;
+use crate::peer::root_login::RootLogin;
+use crate::peer::ssh::SshFailure;
+use crate::system::Call;
+use crate::system::CallError;
+use crate::system::Output;
+use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
+use crate::system::shortened;
+
+/// The most hosts that are followed.
+const MAX_HOSTS: usize = 100;
+
+/// How many hosts do a step at the same time. In the test each logs in to all others, and sshd
+/// turns away more than ten logins at once.
+const MAX_PARALLEL_HOSTS: usize = 6;
+
+/// A host that has described itself.
+struct FoundHost<'a> {
+    /// The name that it gives itself.
+    host: HostName,
+    /// All names by which some host calls it.
+    names: Vec<HostName>,
+    /// `None` for this host.
+    login: Option<RootLogin<'a>>,
+    /// The path of `xen-migrate` there.
+    program: String,
+}
+
+struct FleetSetup<'a> {
+    context: Context<'a>,
+    hosts: Vec<FoundHost<'a>>,
+    has_problems: bool,
+}
+
+pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
+    let _lock = context
+        .system
+        .lock("setup", "xen-migrate setup ALL")
+        .map_err(failed)?;
+    let mut setup = FleetSetup {
+        context,
+        hosts: Vec::new(),
+        has_problems: false,
+    };
+    setup.find_hosts(args)?;
+    if setup.hosts.len() == 1 {
+        let text = if setup.has_problems {
+            msg!("No other host could be set up. No changes made.")
+        } else {
+            msg!(
+                "Neither drbd.conf nor {} names another host.",
+                migrate_tab::PATH
+            )
+        };
+        let exit = if setup.has_problems {
+            Exit::Unreachable
+        } else {
+            Exit::Usage
+        };
+        return Err(Failure::new(exit, text));
+    }
+
+    let names = join(setup.hosts.iter().map(|found| &found.host), ", ");
+    context.out(msg!("{} hosts: {}", setup.hosts.len(), names));
+    context.out(msg!(
+        "With these keys (migrate2 --fleet), root on each host may start, stop, migrate and fail over the domUs of all others."
+    ));
+    let install = OwnCommand::SetupAll;
+    if !args.install {
+        context.out(msg!(
+            "No changes made. To install them: {}",
+            Message::command(install.to_string())
+        ));
+        return Ok(if setup.has_problems {
+            Exit::Unreachable
+        } else {
+            Exit::Done
+        });
+    }
+
+    setup.connect(&args.key_type);
+    if setup.has_problems {
+        context.err(msg!("Not all hosts are connected."));
+        context.err(install.as_fix_if(msg!("that is corrected")).to_message());
+        return Ok(Exit::PartlyFailed);
+    }
+    context.out(msg!("Every host is connected to every other."));
+    Ok(Exit::Done)
+}
+
+impl<'a> FleetSetup<'a> {
+    /// Asks this host for its peers, then those for theirs, and so on.
+    fn find_hosts(&mut self, args: &SetupArgs) -> CommandResult<()> {
+        let us = hostname::host(self.context.system)?;
+        let report = steps::perform(self.context, &SetupStep::Describe);
+        self.print_problems(&us, &report);
+        self.hosts.push(FoundHost {
+            host: us.clone(),
+            names: vec![us],
+            login: None,
+            program: args.program.clone().unwrap_or_else(program_here),
+        });
+
+        let mut names = report.peers;
+        let mut tried: Vec<HostName> = Vec::new();
+        let mut next = 0;
+        while let Some(name) = names.get(next).filter(|_| tried.len() < MAX_HOSTS).cloned() {
+            next += 1;
+            migration::fail_if_cancelled(self.context)?;
+            if self.add_name(&name, &name) || has_host(&tried, &name) {
+                continue;
+            }
+            tried.push(name.clone());
+            match self.describe(&name, args) {
+                Ok((found, report)) if !self.add_name(&found.host, &name) => {
+                    self.print_problems(&name, &report);
+                    self.hosts.push(found);
+                    names = unique([names, report.peers].concat());
+                }
+                Ok(_) => {}
+                Err(why) => self.print_problem(&name, why),
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes a further name of a host. Returns false if that host has not been found yet.
+    fn add_name(&mut self, host: &HostName, name: &HostName) -> bool {
+        let Some(found) = self
+            .hosts
+            .iter_mut()
+            .find(|found| has_host(&found.names, host))
+        else {
+            return false;
+        };
+        if !found.names.contains(name) {
+            found.names.push(name.clone());
+        }
+        true
+    }
+
+    /// Logs in to a host, and finds its `xen-migrate`.
+    fn describe(
+        &self,
+        name: &HostName,
+        args: &SetupArgs,
+    ) -> Result<(FoundHost<'a>, StepReport), Message> {
+        let system = self.context.system;
+        let mut login = RootLogin::find_route(system, name);
+        let programs = match &args.program {
+            Some(program) => vec![program.clone()],
+            None => unique([
+                program_here(),
+                "/usr/bin/xen-migrate".to_string(),
+                PROGRAM.to_string(),
+            ]),
+        };
+        let mut may_ask = self.context.console.is_interactive();
+        for program in programs {
+            let mut output = system.run(&step_call(&login, &program, &SetupStep::Describe));
+            if may_ask && output.as_ref().is_ok_and(is_refused_login) {
+                may_ask = false;
+                if login.log_in_at_terminal() {
+                    output = system.run(&step_call(&login, &program, &SetupStep::Describe));
+                }
+            }
+            // That is the shell's code for a program that is not there.
+            if output
+                .as_ref()
+                .is_ok_and(|output| output.code() == Some(127))
+            {
+                continue;
+            }
+            let report = read_report(output)?;
+            let host = report
+                .host
+                .clone()
+                .ok_or_else(|| Message::join(report.problems.clone(), "; "))?;
+            if !name.is_address() && !host.same_host(name) {
+                return Err(msg!("it answers that it is {}", host));
+            }
+            let names = unique([host.clone(), name.clone()]);
+            return Ok((
+                FoundHost {
+                    host,
+                    names,
+                    login: Some(login),
+                    program,
+                },
+                report,
+            ));
+        }
+        Err(msg!("xen-drbd is not installed there, or needs --program"))
+    }
+
+    /// Creates the keys, installs each on all other hosts, and tests them.
+    fn connect(&mut self, key_type: &str) {
+        let all_names: Vec<HostName> = self
+            .hosts
+            .iter()
+            .flat_map(|found| found.names.clone())
+            .collect();
+        let mut prepared = self.on_each_host(|_| SetupStep::Prepare {
+            key_type: key_type.to_string(),
+            hosts: all_names.clone(),
+        });
+        for (found, report) in self.hosts.iter().zip(&mut prepared) {
+            // A host's word about its own keys is not enough: root here must have accepted them.
+            if let Some(login) = &found.login {
+                let accepted = login.accepted_host_keys();
+                report.host_keys.retain(|key| accepted.contains(key));
+            }
+        }
+
+        let mut ready = Vec::new();
+        for (found, report) in self.hosts.iter().zip(prepared) {
+            if !report.public_key.is_empty() {
+                ready.push((found.host.clone(), found.names.clone(), report));
+            }
+        }
+        self.hosts
+            .retain(|found| ready.iter().any(|(host, ..)| *host == found.host));
+
+        self.on_each_host(|target| {
+            let mut admitted = Vec::new();
+            for (host, names, report) in ready.iter().filter(|(host, ..)| *host != target.host) {
+                let sources = target
+                    .names
+                    .iter()
+                    .filter_map(|name| report.sources.get(name));
+                admitted.push(AdmittedHost {
+                    host: host.clone(),
+                    names: names.clone(),
+                    public_key: report.public_key.clone(),
+                    from: unique(sources.flatten().copied()),
+                    host_keys: report.host_keys.clone(),
+                });
+            }
+            SetupStep::Admit {
+                program: target.program.clone(),
+                hosts: admitted,
+            }
+        });
+        self.on_each_host(|tester| {
+            let hosts = ready.iter().map(|(host, ..)| host.clone());
+            SetupStep::Test(hosts.filter(|host| *host != tester.host).collect())
+        });
+    }
+
+    /// Has each host do its step, and prints the problems. The reports are in the order of `hosts`.
+    fn on_each_host(&mut self, step_for: impl Fn(&FoundHost<'_>) -> SetupStep) -> Vec<StepReport> {
+        let context = self.context;
+        if context.should_stop() {
+            self.has_problems = true;
+            return vec![StepReport::default(); self.hosts.len()];
+        }
+        let mut calls = Vec::new();
+        for found in &self.hosts {
+            let login = found.login.iter();
+            calls.extend(login.map(|login| step_call(login, &found.program, &step_for(found))));
+        }
+        let mut outputs = context
+            .system
+            .run_all(&calls, MAX_PARALLEL_HOSTS)
+            .into_iter();
+
+        let mut reports = Vec::new();
+        for found in &self.hosts {
+            reports.push(match found.login.as_ref().and_then(|_| outputs.next()) {
+                Some(output) => read_report(output).unwrap_or_else(|why| StepReport {
+                    problems: vec![why],
+                    ..StepReport::default()
+                }),
+                None => steps::perform(context, &step_for(found)),
+            });
+        }
+        for (position, report) in reports.iter().enumerate() {
+            self.print_problems(&self.hosts[position].host.clone(), report);
+        }
+        reports
+    }
+
+    fn print_problems(&mut self, host: &HostName, report: &StepReport) {
+        for problem in &report.problems {
+            self.print_problem(host, problem.clone());
+        }
+    }
+
+    fn print_problem(&mut self, host: &HostName, why: Message) {
+        self.has_problems = true;
+        let text = msg!("{}: {}", host, why);
+        self.context
+            .console
+            .print_with_advice(To::Err, &text, &[], ADVICE_INDENT);
+    }
+}
+
+/// The command has only a checked path in it. All other data is on standard input.
+fn step_call(login: &RootLogin<'_>, program: &str, step: &SetupStep) -> Call {
+    let input = serde_json::to_vec(step).unwrap_or_default();
+    login.call_with_input(&format!("{program} setup ALL --step"), input)
+}
+
+/// Whether an sshd has answered, and a person might get in by answering ssh's questions.
+fn is_refused_login(output: &Output) -> bool {
+    let is_silence = SshFailure::of(&output.stderr).is_some_and(|failure| failure.is_silence());
+    output.code() == Some(255) && !is_silence
+}
+
+fn read_report(output: Result<Output, CallError>) -> Result<StepReport, Message> {
+    let output = output?;
+    // Root's shell may print something first.
+    let last_line = output.stdout.lines().last().unwrap_or_default();
+    if let Ok(report) = serde_json::from_str(last_line) {
+        return Ok(report);
+    }
+    let printed = shortened(output.stderr.trim().lines().last().unwrap_or_default(), 200);
+    Err(match output.code() {
+        Some(255) | None => msg!("root's own ssh does not work: {}", printed),
+        Some(2) => msg!("it has an older xen-migrate; upgrade it first"),
+        Some(_) => msg!("{} ({})", printed, output.status),
+    })
+}

@@ -1,0 +1,188 @@
+//! Joins the problems that have one cause, so that `status --fleet` reports each cause once, with
+//! one fix.
+
+use super::problem::LinkFix;
+use super::{DomuProblem, Problem};
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::msg;
+
+/// What several domUs can suffer from, although their problems read differently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// Disks of this host have failed, and good ones are connected.
+    FailedDisks(HostName),
+    DrbdDown(HostName),
+    /// Both hosts are up, and DRBD does not get through.
+    LostLink([HostName; 2]),
+    /// The domUs were started away from their homes.
+    AwayFromHome,
+    /// Their records cannot be completed while this host is absent.
+    WaitsFor(HostName),
+    /// They would not survive the death of their hosts, for this reason.
+    FailoverObstacle(Note),
+}
+
+/// A problem, with its cause if that is one of [`Cause`], and the resource that it concerns.
+#[derive(Debug, Clone)]
+pub(crate) struct CausedProblem {
+    pub diagnostic: Diagnostic,
+    pub cause: Option<(Cause, Option<ResourceName>)>,
+}
+
+impl DomuProblem {
+    pub(crate) fn cause(&self) -> Option<(Cause, Option<ResourceName>)> {
+        // The usual fix is not safe for this domU, so it needs its own advice.
+        if self.would_bridge_a_split || self.connect_refusal.is_some() {
+            return None;
+        }
+        let host = self.host.clone();
+        Some(match &self.problem {
+            Problem::LocalDiskFailed { resource, .. } => {
+                (Cause::FailedDisks(host), Some(resource.clone()))
+            }
+            Problem::PeerDiskFailed { resource, peer, .. } => (
+                Cause::FailedDisks(peer.host.clone()?),
+                Some(resource.clone()),
+            ),
+            Problem::DrbdDown(resource) => (Cause::DrbdDown(host), Some(resource.clone())),
+            Problem::NotConnected {
+                peer,
+                fix: LinkFix::RepairLink,
+                ..
+            } => {
+                let mut ends = [host, peer.host.clone()?];
+                ends.sort();
+                (Cause::LostLink(ends), None)
+            }
+            Problem::StartedElsewhere if !self.is_in_maintenance => (Cause::AwayFromHome, None),
+            Problem::PeerNotNotified(absent)
+            | Problem::CleanupPending {
+                waits_for: Some(absent),
+                ..
+            } => (Cause::WaitsFor(absent.clone()), None),
+            _ => return None,
+        })
+    }
+}
+
+/// One diagnostic for each cause, in the order in which the causes first appear. The problems of
+/// domUs that read the same count as one cause, too. `reader` is the host that prints them.
+pub(crate) fn join_by_cause(problems: &[CausedProblem], reader: &HostName) -> Vec<Diagnostic> {
+    let mut groups: Vec<Vec<&CausedProblem>> = Vec::new();
+    for problem in problems {
+        match groups
+            .iter_mut()
+            .find(|group| have_one_cause(group[0], problem))
+        {
+            Some(group) => group.push(problem),
+            None => groups.push(vec![problem]),
+        }
+    }
+    groups.iter().map(|group| joined(group, reader)).collect()
+}
+
+fn have_one_cause(one: &CausedProblem, other: &CausedProblem) -> bool {
+    match (&one.cause, &other.cause) {
+        (Some((cause, _)), Some((other_cause, _))) => cause == other_cause,
+        (None, None) => {
+            let (one, other) = (&one.diagnostic, &other.diagnostic);
+            one.subject.domu().is_some() && other.subject.domu().is_some() && one.note == other.note
+        }
+        _ => false,
+    }
+}
+
+fn joined(group: &[&CausedProblem], reader: &HostName) -> Diagnostic {
+    let first = group[0];
+    if group.len() == 1 {
+        return first.diagnostic.clone();
+    }
+    let diagnostics = group.iter().map(|problem| &problem.diagnostic);
+    let severity = diagnostics
+        .clone()
+        .map(|it| it.severity)
+        .max()
+        .unwrap_or(Severity::Warning);
+    let mut domus = unique(diagnostics.filter_map(|it| it.subject.domu().cloned()));
+    let mut resources = unique(
+        group
+            .iter()
+            .filter_map(|problem| problem.cause.as_ref()?.1.as_ref()),
+    );
+    // Every host is to print the same.
+    domus.sort();
+    resources.sort();
+    let (subject, mut note) = match &first.cause {
+        Some((cause, _)) => cause.describe(domus, &resources),
+        None => (Subject::Domus(domus), first.diagnostic.note.clone()),
+    };
+    for advice in &mut note.advice {
+        *advice = advice.as_seen_from(reader);
+    }
+    Diagnostic::new(subject, severity, note)
+}
+
+impl Cause {
+    fn describe(&self, domus: Vec<DomuName>, resources: &[&ResourceName]) -> (Subject, Note) {
+        let (names, arguments) = (join(&domus, ", "), join(resources, " "));
+        match self {
+            Cause::FailedDisks(host) => {
+                let attach = format!("drbdadm attach {arguments}");
+                let replace = format!("drbdadm create-md {arguments} && {attach}");
+                let advice = [
+                    Advice::If(msg!("the disk is in order"), attach).on(host),
+                    Advice::If(msg!("all these disks have been replaced"), replace).on(host),
+                ];
+                (
+                    host.into(),
+                    Note::new(
+                        msg!("its disks of these domUs have failed: {}", names),
+                        advice,
+                    ),
+                )
+            }
+            Cause::DrbdDown(host) => {
+                let up = Advice::Fix(format!("drbdadm up {arguments}"));
+                let advice = [
+                    up.on(host),
+                    Advice::bring_up_on_new_disks(resources).on(host),
+                ];
+                (
+                    host.into(),
+                    Note::new(msg!("DRBD is down for these domUs: {}", names), advice),
+                )
+            }
+            Cause::LostLink([one, other]) => {
+                let what = msg!(
+                    "DRBD is not connected to {} for these domUs: {}",
+                    other,
+                    names
+                );
+                let advice = Advice::Do(msg!("Both hosts are up: repair the link, start nothing."));
+                (one.into(), Note::new(what, [advice]))
+            }
+            Cause::AwayFromHome => {
+                let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
+                (
+                    Subject::Domus(domus),
+                    Note::new(msg!("started away from home, as by a failover"), [advice]),
+                )
+            }
+            Cause::WaitsFor(host) => {
+                let advice = OwnCommand::Rebalance.as_fix().once_host_is_up(host);
+                (
+                    Subject::Domus(domus),
+                    Note::new(msg!("their cleanup waits for {}", host), [advice]),
+                )
+            }
+            Cause::FailoverObstacle(why) => {
+                let what = msg!("would not survive the death of their hosts: {}", why.what);
+                (Subject::Domus(domus), Note::new(what, why.advice.clone()))
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Plans the failover of the whole fleet: which survivor starts which orphan. `failover --fleet`
+//! carries this plan out, and `status` and the rehearsal show it.
+//!
+//! A host may get an orphan only if its own `failover ALL` would start it. The plan does not depend
+//! on the host that makes it.
+
+use super::Orphans;
+use super::room::{FreeMemory, RoomPlan, RoomRequest};
+
+use crate::core::fleet::{Domu, Fleet};
+use crate::core::inventory::capacity::DomuStartNeeds;
+use crate::core::names::{DomuName, HostName};
+use crate::core::standby::selection::start_order;
+
+/// What the plan may and may not do.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct PlanLimits<'a> {
+    /// A domU may start on data of which DRBD cannot tell whether it is the newest.
+    pub accepts_old_data: bool,
+    /// These starts have been tried, and are not planned again.
+    pub tried: &'a [(DomuName, HostName)],
+}
+
+impl Fleet {
+    /// The plan for those of `domus` that the dead hosts leave down.
+    pub(crate) fn plan_failover<'a: 'd, 'd>(
+        &self,
+        domus: impl IntoIterator<Item = &'d Domu<'a>>,
+        dead: &[HostName],
+        limits: PlanLimits<'_>,
+    ) -> RoomPlan {
+        let mut requests = Vec::new();
+        for domu in domus {
+            let mut hosts = domu.hosts_that_would_start(dead, limits.accepts_old_data);
+            hosts.retain(|host| !limits.tried.contains(&(domu.name.clone(), host.clone())));
+            // If no host seems fit, one of them tries, and then says why it has failed.
+            if !hosts.iter().all(|host| domu.would_fail_to_boot_on(host)) {
+                hosts.retain(|host| !domu.would_fail_to_boot_on(host));
+            }
+            let unknown_mib = 0;
+            requests.extend(domu.room_request(hosts, unknown_mib));
+        }
+        RoomPlan::new(requests, &self.free_memory())
+    }
+
+    pub(crate) fn free_memory(&self) -> FreeMemory {
+        let mut free = FreeMemory::new();
+        for inventory in self.inventories() {
+            if let Some(mib) = inventory.capacity.as_ref().and_then(|it| it.free_memory) {
+                free.insert(inventory.host.clone(), mib);
+            }
+        }
+        free
+    }
+}
+
+impl<'a> Domu<'a> {
+    /// The domU as each host sees it that has more of it than a table entry. A [`Domu`] is seen
+    /// from its first host, so that host is moved to the front.
+    pub(crate) fn as_each_host_sees_it(&self) -> Vec<Domu<'a>> {
+        let mut views = Vec::new();
+        for (position, on_host) in self.hosts.iter().enumerate() {
+            if on_host.has_more_than_table_entry() {
+                let mut seen = self.clone();
+                seen.hosts[..=position].rotate_right(1);
+                views.push(seen);
+            }
+        }
+        views
+    }
+
+    /// The hosts on which `failover ALL` would start the domU.
+    pub(crate) fn hosts_that_would_start(
+        &self,
+        dead: &[HostName],
+        accepts_old_data: bool,
+    ) -> Vec<HostName> {
+        if !self.is_orphan(dead) {
+            return Vec::new();
+        }
+        let mut hosts = Vec::new();
+        for seen in self.as_each_host_sees_it() {
+            let host = seen.here().host;
+            for orphan in Orphans::of([&seen], dead).to_start {
+                if orphan.is_ready_on(host) || (accepts_old_data && orphan.is_uncertain_on(host)) {
+                    hosts.push(host.clone());
+                }
+            }
+        }
+        hosts
+    }
+
+    /// What the domU needs of these hosts. They are preferred in the order of its entry. Where its
+    /// config tells no memory, `unknown_mib` counts. `None` if there is no host.
+    pub(in crate::core::fleet) fn room_request(
+        &self,
+        mut hosts: Vec<HostName>,
+        unknown_mib: u64,
+    ) -> Option<RoomRequest> {
+        hosts.sort();
+        let inventory = self.inventory_for_failover(hosts.first()?)?;
+        let lists = &inventory.received_lists;
+        let path = inventory
+            .config(&self.name)
+            .map_or("", |config| &config.path);
+        let file = path.rsplit('/').next().unwrap_or_default();
+        let (comes_last, file) = start_order(lists, &self.name, file);
+
+        let records = lists
+            .values()
+            .filter_map(|list| list.current_record(&self.name));
+        let entry_hosts: Vec<&HostName> = records
+            .flat_map(|record| &record.entry)
+            .flat_map(|entry| &entry.hosts)
+            .collect();
+        hosts.sort_by_key(|host| {
+            let position = entry_hosts.iter().position(|named| named.same_host(host));
+            position.unwrap_or(usize::MAX)
+        });
+        let with_memory = |host: HostName| {
+            let mib = self.start_needs_on(&host).and_then(|needs| needs.memory);
+            (host, mib.unwrap_or(unknown_mib))
+        };
+        Some(RoomRequest {
+            domu: self.name.clone(),
+            order: (comes_last, file.to_string()),
+            hosts: hosts.into_iter().map(with_memory).collect(),
+        })
+    }
+
+    pub(crate) fn start_needs_on(&self, host: &HostName) -> Option<&DomuStartNeeds> {
+        let capacity = self.inventory_for_failover(host)?.capacity.as_ref()?;
+        capacity.configs.get(&self.name)
+    }
+
+    /// Whether the host itself reports that something is missing there, such as the kernel.
+    fn would_fail_to_boot_on(&self, host: &HostName) -> bool {
+        let capacity = self
+            .inventory_for_failover(host)
+            .and_then(|it| it.capacity.as_ref());
+        let (Some(capacity), Some(needs)) = (capacity, self.start_needs_on(host)) else {
+            return false;
+        };
+        needs.obstacle.is_some()
+            || needs.local_disk_refusal.is_some()
+            || needs
+                .bridges
+                .iter()
+                .any(|bridge| !capacity.interfaces.contains(bridge))
+    }
+}

@@ -1,0 +1,115 @@
+//! The lines of migration keys in `authorized_keys`, and how `setup ALL` changes that file.
+
+use crate::core::names::HostName;
+
+/// The option of `migrate2` with which a key may pass commands.
+const FLEET_OPTION: &str = "--fleet";
+
+/// Put before a line that `setup ALL` has taken out of use.
+const REPLACED: &str = "# replaced by setup ALL: ";
+
+/// The line that admits the key of `peer`, only from these addresses and only to run `migrate2`.
+pub(crate) fn key_line(from: &str, program: &str, peer: &HostName, public_key: &str) -> String {
+    format!("from=\"{from}\",restrict,command=\"{program} migrate2 --peer {peer}\" {public_key}")
+}
+
+/// The file with the key of `peer` admitted for the fleet. `new_line` is its [`key_line`], and
+/// `key` the key itself in base64.
+///
+/// A line that has the key keeps the operator's options, and only gains [`FLEET_OPTION`]. A line
+/// with an earlier key of the peer becomes a comment. `None`: the key is there for another purpose,
+/// and sshd would never get to a second line with it.
+pub(crate) fn with_fleet_key(
+    file: &[u8],
+    peer: &HostName,
+    key: &str,
+    new_line: &str,
+) -> Option<Vec<u8>> {
+    let mut changed = Vec::new();
+    let mut has_key = false;
+    for bytes in file.split_inclusive(|byte| *byte == b'\n') {
+        let line = String::from_utf8_lossy(bytes);
+        let is_comment = line.trim_start().starts_with('#');
+        if !is_comment && line.split_whitespace().any(|word| word == key) {
+            has_key = true;
+            changed.extend(with_fleet_option(bytes)?);
+            continue;
+        }
+        if !is_comment
+            && super::migration_key(&line).is_some_and(|(owner, _)| owner.same_host(peer))
+        {
+            changed.extend(REPLACED.bytes());
+        }
+        changed.extend(bytes);
+    }
+    if !has_key {
+        if !changed.is_empty() && !changed.ends_with(b"\n") {
+            changed.push(b'\n');
+        }
+        changed.extend(with_fleet_option(format!("{new_line}\n").as_bytes())?);
+    }
+    Some(changed)
+}
+
+/// Puts the option at the end of the forced command. `None` if that is not plainly `migrate2`.
+fn with_fleet_option(line: &[u8]) -> Option<Vec<u8>> {
+    // The comment at the end of the line may have any encoding.
+    let text = line.utf8_chunks().next()?.valid();
+    let (before, rest) = text.split_once("command=\"")?;
+    let (command, _) = rest.split_once('"')?;
+    let mut words = command.split_whitespace();
+    let is_migrate2 = words.any(|word| word.rsplit('/').next() == Some("migrate2"));
+    if !is_migrate2 || command.contains([';', '&', '|', '\\', '\'', '#']) {
+        return None;
+    }
+    if words.any(|word| word == FLEET_OPTION) {
+        return Some(line.to_vec());
+    }
+    let (start, end) = line.split_at(before.len() + "command=\"".len() + command.len());
+    Some([start, b" ", FLEET_OPTION.as_bytes(), end].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changed(file: &[u8]) -> Option<Vec<u8>> {
+        let peer = "beta".parse().unwrap();
+        let line = key_line("10.0.0.2", "/bin/xen-migrate", &peer, "ssh-ed25519 NEW c");
+        with_fleet_key(file, &peer, "NEW", &line)
+    }
+
+    const LINE: &str = "from=\"10.0.0.2\",restrict,command=\"/bin/xen-migrate migrate2 --peer beta --fleet\" ssh-ed25519 NEW c\n";
+
+    #[test]
+    fn a_new_key_is_appended_once_and_other_lines_keep_their_bytes() {
+        let once = changed(b"ssh-rsa ROOT Ren\xe9").unwrap();
+        assert_eq!(once, [b"ssh-rsa ROOT Ren\xe9\n", LINE.as_bytes()].concat());
+        assert_eq!(changed(&once).unwrap(), once);
+    }
+
+    #[test]
+    fn a_line_with_the_key_keeps_its_options() {
+        let file =
+            changed(b"from=\"nat\",no-pty,command=\"/opt/migrate2\" ssh-ed25519 NEW \xe9\r\n");
+        let expected =
+            b"from=\"nat\",no-pty,command=\"/opt/migrate2 --fleet\" ssh-ed25519 NEW \xe9\r\n";
+        assert_eq!(file.unwrap(), expected);
+    }
+
+    #[test]
+    fn the_key_of_a_replaced_host_becomes_a_comment() {
+        let old = LINE.replace("NEW", "OLD");
+        let file = String::from_utf8(changed(old.as_bytes()).unwrap()).unwrap();
+        assert_eq!(file, format!("{REPLACED}{old}{LINE}"));
+    }
+
+    #[test]
+    fn a_key_with_another_purpose_is_left_alone() {
+        assert_eq!(changed(b"ssh-ed25519 NEW\n"), None);
+        assert_eq!(
+            changed(b"command=\"migrate2; rsync\" ssh-ed25519 NEW\n"),
+            None
+        );
+    }
+}

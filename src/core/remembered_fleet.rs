@@ -1,0 +1,168 @@
+//! What a host remembers of all hosts: which there are, and which guests each was running.
+//!
+//! A dead host cannot name its peers, so without this it would hide the hosts behind it. The
+//! records travel with the lists and the inventories. They only tell whom to ask and what to miss,
+//! and never permit a start.
+//!
+//! Whoever sees a host differ from its record raises the record's *serial*, and the higher serial
+//! wins. So no clock matters, and a host that has lost its files overtakes its old record.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::core::names::{DomuName, HostName, add_host, has_host};
+
+/// The most hosts that are followed. The records of a faulty peer could name any number.
+const MAX_HOSTS: usize = 100;
+
+/// The records, by the name that each host gives itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RememberedFleet(BTreeMap<HostName, RememberedHost>);
+
+/// The fields are in the order in which they decide between two records.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+struct RememberedHost {
+    serial: u32,
+    /// The hosts that its table, its state file and its drbd.conf name.
+    peers: Vec<HostName>,
+    /// The domUs on DRBD that it was running.
+    domus: Vec<DomuName>,
+}
+
+impl RememberedFleet {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Notes what a host shows now.
+    pub(crate) fn note(
+        &mut self,
+        host: &HostName,
+        mut peers: Vec<HostName>,
+        mut domus: Vec<DomuName>,
+    ) {
+        peers.sort();
+        domus.sort();
+        let record = self.0.entry(host.clone()).or_default();
+        if record.peers != peers || record.domus != domus {
+            let serial = record.serial.saturating_add(1);
+            *record = RememberedHost {
+                serial,
+                peers,
+                domus,
+            };
+        }
+    }
+
+    /// Takes the newer records of another host.
+    pub(crate) fn merge(&mut self, other: &RememberedFleet) {
+        for (host, record) in &other.0 {
+            if self.0.get(host).is_none_or(|known| known < record) {
+                self.0.insert(host.clone(), record.clone());
+            }
+        }
+    }
+
+    /// The peers of `us`, their peers, and so on.
+    pub(crate) fn other_hosts(&self, us: &HostName) -> Vec<HostName> {
+        let mut hosts = vec![us.clone()];
+        let mut next = 0;
+        while let Some(host) = hosts.get(next).cloned() {
+            for peer in self.records_of(&host).flat_map(|record| &record.peers) {
+                if hosts.len() <= MAX_HOSTS {
+                    add_host(&mut hosts, peer);
+                }
+            }
+            next += 1;
+        }
+        hosts.split_off(1)
+    }
+
+    /// Drops the records of the hosts that no host of the fleet names any more.
+    pub(crate) fn forget_retired_hosts(&mut self, us: &HostName) {
+        let others = self.other_hosts(us);
+        self.0
+            .retain(|host, _| host == us || has_host(&others, host));
+    }
+
+    pub(crate) fn forget_domu(&mut self, domu: &DomuName) {
+        for record in self
+            .0
+            .values_mut()
+            .filter(|record| record.domus.contains(domu))
+        {
+            record.domus.retain(|other| other != domu);
+            record.serial = record.serial.saturating_add(1);
+        }
+    }
+
+    /// The domUs that the host was running when it was last seen.
+    pub(crate) fn domus_on(&self, host: &HostName) -> Vec<DomuName> {
+        self.records_of(host)
+            .flat_map(|record| record.domus.clone())
+            .collect()
+    }
+
+    fn records_of<'a>(&'a self, host: &'a HostName) -> impl Iterator<Item = &'a RememberedHost> {
+        let records = self.0.iter().filter(|(name, _)| name.same_host(host));
+        records.map(|(_, record)| record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {
+        words
+            .split_whitespace()
+            .map(|word| word.parse().unwrap())
+            .collect()
+    }
+
+    fn host(name: &str) -> HostName {
+        name.parse().unwrap()
+    }
+
+    fn chain() -> RememberedFleet {
+        let mut fleet = RememberedFleet::default();
+        fleet.note(&host("a"), names("b"), names(""));
+        fleet.note(&host("b"), names("a c"), names("web"));
+        fleet.note(&host("c"), names("b d"), names("db"));
+        fleet
+    }
+
+    #[test]
+    fn hosts_behind_others_are_known_until_nobody_names_them() {
+        let mut fleet = chain();
+        assert_eq!(fleet.other_hosts(&host("a")), names::<HostName>("b c d"));
+
+        fleet.note(&host("b"), names("a"), names("web"));
+        fleet.forget_retired_hosts(&host("a"));
+        assert_eq!(fleet.other_hosts(&host("a")), [host("b")]);
+        assert!(fleet.domus_on(&host("c")).is_empty());
+    }
+
+    #[test]
+    fn an_old_record_does_not_bring_a_forgotten_domu_back() {
+        let mut fleet = chain();
+        fleet.forget_domu(&"web".parse().unwrap());
+        fleet.merge(&chain());
+        assert!(fleet.domus_on(&host("b")).is_empty());
+    }
+
+    #[test]
+    fn a_host_that_has_lost_its_files_overtakes_its_old_record() {
+        let mut elsewhere = chain();
+        elsewhere.note(&host("b"), names("a c"), names("mail web"));
+
+        let mut replaced = RememberedFleet::default();
+        replaced.merge(&elsewhere);
+        replaced.note(&host("b"), names("a c"), names("dns"));
+        elsewhere.merge(&replaced);
+        assert_eq!(elsewhere.domus_on(&host("b")), names::<DomuName>("dns"));
+    }
+}

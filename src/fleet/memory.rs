@@ -1,0 +1,55 @@
+//! Keeps the remembered fleet up to date: from this host's own state, from the lists that arrive,
+//! and from the answers of other hosts.
+
+use std::collections::HashSet;
+
+use crate::core::fleet::Fleet;
+use crate::core::inventory::ConfigSummary;
+use crate::core::names::DomuName;
+use crate::core::remembered_fleet::RememberedFleet;
+use crate::core::xen::Domain;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory;
+use crate::host::store::remembered_fleet;
+use crate::system::System;
+
+/// Takes the records that a peer has `told`, and then corrects that of this host.
+pub(crate) fn remember_this_host(
+    system: &dyn System,
+    host_state: &HostState,
+    told: &RememberedFleet,
+) -> RememberedFleet {
+    remembered_fleet::update(system, &host_state.host, |remembered| {
+        remembered.merge(told);
+        // Without drbd.conf this host would seem to have no peers.
+        if host_state.drbd.read_errors.is_empty() {
+            let domus = running_on_drbd(host_state.all_configs(system), &host_state.domains);
+            remembered.note(&host_state.host, inventory::peers(host_state), domus);
+        }
+    })
+}
+
+/// Notes what the hosts have answered when they were asked about all their domUs.
+pub(super) fn remember_answers(system: &dyn System, fleet: &mut Fleet) {
+    let inventories = fleet.inventories();
+    let remembered = remembered_fleet::update(system, &fleet.here.host, |remembered| {
+        for inventory in &inventories {
+            remembered.merge(&inventory.remembered);
+        }
+        for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
+            let domus = running_on_drbd(&inventory.configs, &inventory.domains);
+            remembered.note(&inventory.host, inventory.peers.clone(), domus);
+        }
+    });
+    fleet.here.remembered = remembered;
+}
+
+fn running_on_drbd(configs: &[ConfigSummary], domains: &[Domain]) -> Vec<DomuName> {
+    let running: HashSet<&str> = domains.iter().map(|domain| domain.name.as_str()).collect();
+    configs
+        .iter()
+        .filter(|config| config.all_resources().next().is_some())
+        .filter(|config| running.contains(config.domu.as_str()))
+        .map(|config| config.domu.clone())
+        .collect()
+}

@@ -1,0 +1,82 @@
+//! The last lines of `status --fleet`: how many hosts and domUs are in which state.
+
+use std::cmp::Reverse;
+
+use crate::cli::status::{StatusArgs, StatusFormat};
+use crate::core::fleet::{Domu, Fleet};
+use crate::core::message::Message;
+use crate::core::names::{HostName, unique};
+use crate::core::table_cell::Color;
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+
+/// Prints the summary, unless a program reads the output.
+pub(super) fn print(context: Context<'_>, args: &StatusArgs, fleet: &Fleet, domus: &[Domu<'_>]) {
+    // Scripts may read the columns of `-o`, and cron mails all that is on standard error.
+    let to = match args.output {
+        _ if args.no_header => return,
+        None => To::Out,
+        Some(StatusFormat::Wide) if context.console.is_interactive() => To::Err,
+        Some(_) => return,
+    };
+    let text = msg!(
+        "Hosts: {}\nDomUs: {}",
+        hosts(fleet),
+        domus_by_state(fleet, domus)
+    );
+    context.console.say(to, "");
+    context.console.print_message(to, &text);
+}
+
+fn hosts(fleet: &Fleet) -> Message {
+    let answered = fleet.inventories();
+    let in_maintenance = answered
+        .iter()
+        .filter(|it| it.maintenance.is_some())
+        .count();
+    let mut parts = vec![msg!("{} up", answered.len() - in_maintenance)];
+    if in_maintenance > 0 {
+        parts.push(msg!("{} in maintenance", in_maintenance));
+    }
+    let missing = hosts_without_answer(fleet).len();
+    if missing > 0 {
+        parts.push(msg!("{} without an answer", missing));
+    }
+    Message::join(parts, ", ")
+}
+
+fn hosts_without_answer(fleet: &Fleet) -> Vec<HostName> {
+    let unanswered = fleet.unanswered_hosts().map(|(host, _)| host);
+    let unrelated = fleet.unrelated_hosts.iter().map(|other| &other.host);
+    unanswered.chain(unrelated).cloned().collect()
+}
+
+fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
+    let count =
+        |cells: &[Message], word: &Message| cells.iter().filter(|cell| *cell == word).count();
+    let states: Vec<Message> = domus.iter().map(|domu| domu.state().cell().text).collect();
+    let mut words = unique(&states);
+    words.sort_by_key(|word| (Reverse(count(&states, word)), word.english()));
+    let mut parts: Vec<Message> = words
+        .iter()
+        .map(|word| msg!("{} {}", count(&states, word), word))
+        .collect();
+
+    let unseen = fleet.wanted_domus_without_config(&hosts_without_answer(fleet));
+    if !unseen.is_empty() {
+        parts.push(msg!("{} not seen", unseen.len()));
+    }
+    if parts.is_empty() {
+        return msg!("none");
+    }
+    let mut text = Message::join(parts, ", ");
+    let not_ok = domus
+        .iter()
+        .filter(|domu| domu.drbd_health().cell().color != Color::Green)
+        .count();
+    if not_ok > 0 {
+        text = Message::join([text, msg!("DRBD is not ok for {}", not_ok)], "; ");
+    }
+    text
+}
