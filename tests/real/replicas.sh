@@ -20,7 +20,7 @@ shows() { grep -qE -e "$2" <<<"${seen[$1]}"; } # host pattern
 # The first Dom0 replicates to the second, and calls its disk whole. DRBD 8.4 has no name for its only peer.
 replicates() { # resource host host
 	local peer=
-	if has_three; then peer="conn-name:dom0-$3 "; fi
+	if has_drbd9; then peer="conn-name:dom0-$3 "; fi
 	shows "$2" "^exists peer-device name:$1 .*$peer.*replication:Established peer-disk:(UpToDate|Consistent)"
 }
 
