@@ -23,6 +23,7 @@ pub mod messages;
 pub mod migration;
 mod pacemaker;
 pub mod peer;
+mod power;
 mod standby;
 mod start;
 mod status;

@@ -45,8 +45,6 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let us = host_state.host.clone();
     let host_state = host_state.prefetch_for_many_domus(system);
     let mut lines: Vec<String> = Vec::new();
-    // The hosts in the new entries. Those of restored entries have been peers before.
-    let mut peers: Vec<HostName> = Vec::new();
     let restoration = restore::plan_restoration(system, &host_state, &fleet);
     for (domu, home) in &restoration.new_homes {
         context.err(msg!(
@@ -65,9 +63,6 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             continue;
         };
         lines.push(table_line(domu, &hosts, NEW_ENTRY_OPTIONS));
-        let is_new_peer = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
-        let new_peers: Vec<HostName> = hosts.into_iter().filter(is_new_peer).collect();
-        peers.extend(new_peers);
     }
     let exit = restore_configs(context, args, &restoration)?;
     warn_of_unrestored(context, &restoration);
@@ -85,7 +80,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
     console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
-    print_next_steps(context, &us, &peers);
+    print_next_steps(context, &us);
     Ok(exit)
 }
 
@@ -188,8 +183,8 @@ fn hosts_for_new_entry(
     Ok(None)
 }
 
-/// Tells the operator what to run now that the table has new entries, which name these `peers`.
-fn print_next_steps(context: Context<'_>, us: &HostName, peers: &[HostName]) {
+/// Tells the operator what to run now that the table has new entries.
+fn print_next_steps(context: Context<'_>, us: &HostName) {
     let step = |command: String| Advice::Do(Message::plain(command));
     let mut steps = Vec::new();
     // With a key, this command sends the list of domUs to the standbys when it ends. Without one,
@@ -197,10 +192,7 @@ fn print_next_steps(context: Context<'_>, us: &HostName, peers: &[HostName]) {
     if ssh::has_key(context.system, us) {
         steps.push(step(OwnCommand::Check.to_string()));
     } else {
-        for peer in peers {
-            let setup = format!("{} --install", OwnCommand::Setup(peer.as_str()));
-            steps.push(step(setup));
-        }
+        steps.push(step(OwnCommand::SetupAll.to_string()));
         steps.push(step(OwnCommand::CheckSync.to_string()));
     }
     context

@@ -112,15 +112,13 @@ fn is_meant_as_host(
         let drbd = inspect::read_drbd_conf(context.system, us);
         drbd.peer_names().any(|name| name == word.as_str())
     };
-    let is_in_fleet_of = |us: &HostName| {
-        has_host(
-            &remembered_fleet::read(context.system).other_hosts(us),
-            word,
-        )
-    };
+    let remembered = remembered_fleet::read(context.system);
+    let is_in_fleet_of = |us: &HostName| has_host(&remembered.other_hosts(us), word);
+    let is_mistyped_host = most_similar(word.as_str(), &known_hosts).is_some()
+        && remembered.host_with(word.as_str()).is_none();
     known_hosts.iter().any(|known| known.same_host(word))
         || us.as_ref().is_some_and(is_in_fleet_of)
-        || most_similar(word.as_str(), &known_hosts).is_some()
+        || is_mistyped_host
         || us.as_ref().is_some_and(is_drbd_peer_of)
 }
 

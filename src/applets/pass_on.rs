@@ -43,9 +43,16 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
     let guest_verb = verb.guest_verb().filter(|_| context.requester.is_none())?;
     let named = named_domus(context, verb)?;
     let (us, parts) = split_by_host(context, guest_verb, &named)?;
-    // The JSON of a command is one document, or has one end.
-    if parts.iter().all(|part| part.host.is_none()) || (named.is_json && parts.len() > 1) {
+    if parts.iter().all(|part| part.host.is_none()) {
         return None;
+    }
+    // The JSON of a command is one document, or has one end.
+    if named.is_json && parts.len() > 1 {
+        if parts.iter().any(|part| part.host.is_none()) {
+            return None;
+        }
+        context.err(msg!("--json takes the domUs of one host at a time."));
+        return Some(Exit::Usage.code());
     }
 
     let mut command = verb_and_options(argv)?;

@@ -14,7 +14,7 @@ use crate::lifecycle;
 use crate::migration::recover;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
-use crate::{batch, failover, standby, status};
+use crate::{batch, failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's
 /// list of domUs, the standbys are brought up to date afterwards.
@@ -44,6 +44,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Maintenance(args) => maintenance::run(context, args),
         XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),
+        XenMigrateVerb::Power(args) => power::command::run(context, args),
         XenMigrateVerb::Recover { domu, verbosity } => {
             let domu = match domu {
                 Some(DomuArgument::Domu(domu)) => Some(domu),

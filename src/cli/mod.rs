@@ -6,6 +6,7 @@ pub(crate) mod common;
 pub(crate) mod drbd_handler;
 pub(crate) mod lifecycle;
 pub(crate) mod migrate;
+pub mod power;
 pub(crate) mod resource_agent;
 pub mod send_stream;
 pub(crate) mod status;

@@ -10,7 +10,7 @@ const XEN_MIGRATE: &[VerbGroup] = &[
         &["migrate", "reverse", "rebalance", "maintenance"],
     ),
     ("Start and stop:", &["start", "stop", "forget"]),
-    ("After a failure:", &["recover", "failover"]),
+    ("After a failure:", &["recover", "failover", "power"]),
     ("Set up:", &["init", "setup", "ping"]),
     ("Internal:", &["migrate2"]),
 ];
@@ -50,7 +50,7 @@ pub(crate) fn rare_options(verb: &str) -> &'static [&'static str] {
             "timeout",
             "verbose",
         ],
-        "failover" | "force-start" => &["not-dead", "quiet"],
+        "failover" | "force-start" => &["not-dead", "quiet", "verbose"],
         "setup" => &["key-type", "program"],
         _ => &[],
     }

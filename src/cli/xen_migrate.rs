@@ -11,6 +11,7 @@ use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
 };
 use crate::cli::migrate::{self, DomuArgument};
+use crate::cli::power::{POWER_HELP, PowerArgs};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::check::Check;
 use crate::core::exit::Failure;
@@ -74,7 +75,8 @@ The host then counts as dead until it answers: domUs start here without it.
 Examples:
   xen-migrate failover web --reason 'dom0-beta: unplugged' --dry-run
   xen-migrate failover web --reason 'dom0-beta: unplugged'
-  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'";
+  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'
+  xen-migrate failover ALL --host dom0-beta --fleet --power-off";
 
 #[derive(Debug, Clone, Args)]
 pub struct FailoverArgs {
@@ -82,7 +84,7 @@ pub struct FailoverArgs {
     #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
     pub which: DomuArgument,
     /// How you verified that its host is down (logged)
-    #[arg(long, value_name = "TEXT", required_unless_present = "not_dead")]
+    #[arg(long, value_name = "TEXT", required_unless_present_any = ["not_dead", "power_off"])]
     #[arg(default_value = "", hide_default_value = true)]
     pub reason: String,
     /// The dead host, with ALL
@@ -91,6 +93,9 @@ pub struct FailoverArgs {
     /// With ALL: on all surviving hosts
     #[arg(long, conflicts_with_all = ["share", "only_declare"])]
     pub fleet: bool,
+    /// With ALL: first switch the host off (power-tab.txt)
+    #[arg(long, conflicts_with_all = ["share", "only_declare", "on", "not_dead"])]
+    pub power_off: bool,
     /// With ALL: leave this domU out; may be repeated
     #[arg(long, value_name = "DOMU", value_parser = domu)]
     pub except: Vec<DomuName>,
@@ -246,6 +251,9 @@ pub enum XenMigrateVerb {
     /// Start a domU here after its host has died
     #[command(after_help = FAILOVER_HELP)]
     Failover(FailoverArgs),
+    /// Show or switch the power of a host
+    #[command(after_help = POWER_HELP)]
+    Power(PowerArgs),
     /// Finish or roll back interrupted migrations
     #[command(after_help = "Examples:\n  xen-migrate recover\n  xen-migrate recover web")]
     Recover {
@@ -472,6 +480,7 @@ mod tests {
             START_HELP,
             FORGET_HELP,
             HISTORY_HELP,
+            POWER_HELP,
         ]
         .join("\n");
         let lines: Vec<&str> = examples

@@ -76,7 +76,10 @@ pub(crate) enum OwnCommand<'a> {
         fleet: bool,
         reason: Option<&'a str>,
     },
+    /// The whole failover of a dead host that has a switch.
+    FailoverByPower(&'a HostName),
     NotDead(&'a HostName),
+    PowerOn(&'a HostName),
 
     /// A command line as a person has typed it.
     AsTyped(&'a str),
@@ -158,6 +161,13 @@ impl fmt::Display for OwnCommand<'_> {
                 write_each(f, "--except", except)?;
                 write_reason(f, *reason)
             }
+            OwnCommand::FailoverByPower(host) => {
+                write!(
+                    f,
+                    "xen-migrate failover ALL --host {host} --fleet --power-off"
+                )
+            }
+            OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
             OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
             OwnCommand::NotDead(host) => {
                 write!(f, "xen-migrate failover ALL --host {host} --not-dead")

@@ -200,17 +200,16 @@ impl DomuList {
         matches.next().is_none().then_some(name)
     }
 
-    /// The other domU that is meant to run on `disk`, and has last done so, if `domu` has not. A
-    /// config that was cloned with its disk must not take that from the guest whose it is.
+    /// The other domU that has last run on `disk`, if `domu` has not. A config that was cloned with
+    /// its disk must not take that from the guest whose it is, which is often stopped for cloning.
     pub(crate) fn other_owner_of(&self, disk: &ResourceName, domu: &DomuName) -> Option<&DomuName> {
         let has_used = |listed: &ListedDomu| listed.resources_in_use.contains(disk);
         if self.current_record(domu).is_some_and(has_used) {
             return None;
         }
-        let (owner, _) = self.current_records().find(|(_, listed)| {
-            let is_off = listed.mark.as_ref().is_some_and(|mark| mark.off);
-            has_used(listed) && listed.resources.contains(disk) && listed.should_run && !is_off
-        })?;
+        let mut records = self.current_records();
+        let (owner, _) =
+            records.find(|(_, listed)| has_used(listed) && listed.resources.contains(disk))?;
         Some(owner)
     }
 

@@ -165,6 +165,7 @@ pub mod notes;
 pub mod pause;
 pub mod placement;
 pub mod plain_text;
+pub(crate) mod power;
 #[cfg(test)]
 pub(crate) mod property;
 pub mod protocol;

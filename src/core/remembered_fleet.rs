@@ -28,7 +28,7 @@ struct RememberedHost {
     serial: u32,
     /// The hosts that its table, its state file and its drbd.conf name.
     peers: Vec<HostName>,
-    /// The domUs on DRBD that it was running.
+    /// The domUs on DRBD that it was running, or had sent away.
     domus: Vec<DomuName>,
 }
 
@@ -99,7 +99,15 @@ impl RememberedFleet {
         }
     }
 
-    /// The domUs that the host was running when it was last seen.
+    /// A host that was last seen with a domU of this name.
+    pub(crate) fn host_with(&self, name: &str) -> Option<&HostName> {
+        let has_it =
+            |record: &RememberedHost| record.domus.iter().any(|domu| domu.as_str() == name);
+        let (host, _) = self.0.iter().find(|(_, record)| has_it(record))?;
+        Some(host)
+    }
+
+    /// The domUs that the host was running or had sent away when it was last seen.
     pub(crate) fn domus_on(&self, host: &HostName) -> Vec<DomuName> {
         self.records_of(host)
             .flat_map(|record| record.domus.clone())

@@ -12,6 +12,7 @@ mod facts;
 mod fleet_wide;
 mod one;
 mod overlooked;
+mod power_off;
 mod queue;
 mod report;
 mod running;
@@ -52,12 +53,14 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             _ => usage(msg!("--not-dead goes with: ALL --host HOST")),
         };
     }
-    if reason.is_empty() {
+    if reason.is_empty() && !args.power_off {
         return usage(msg!(
             "--reason: say in a few words how you know that its host is dead"
         ));
     }
-    if let Err(BadValue(why)) = common::reason(reason) {
+    if !reason.is_empty()
+        && let Err(BadValue(why)) = common::reason(reason)
+    {
         return usage(msg!("--reason: {}", why));
     }
     if reason == REASON_PLACEHOLDER {
@@ -69,10 +72,8 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         (DomuArgument::All, Some(dead)) if args.part.is_part() => {
             fleet_wide::run_part(context, args, dead)
         }
-        (DomuArgument::All, Some(dead)) if args.fleet => fleet_wide::run(context, args, dead),
-        (DomuArgument::All, Some(dead)) => {
-            whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
-        }
+        (DomuArgument::All, Some(dead)) if args.power_off => power_off::run(context, args, dead),
+        (DomuArgument::All, Some(dead)) => run_for_host(context, args, dead),
         (DomuArgument::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
         (DomuArgument::Domu(_), Some(host)) => {
             let failure = Failure::new(Exit::Usage, msg!("--host goes with ALL"));
@@ -82,6 +83,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             usage(msg!("--except goes with ALL"))
         }
         (DomuArgument::Domu(_), None) if args.fleet => usage(msg!("--fleet goes with ALL")),
+        (DomuArgument::Domu(_), None) if args.power_off => usage(msg!("--power-off goes with ALL")),
         (DomuArgument::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
             // `failover ALL` runs a process for each domU, and marks it with this hidden option.
@@ -99,6 +101,14 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             Ok(exit)
         }
     }
+}
+
+/// Starts the domUs of a dead host, here or on all survivors.
+fn run_for_host(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
+    if args.fleet {
+        return fleet_wide::run(context, args, dead);
+    }
+    whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
 }
 
 /// Warns if this host is in maintenance. A failover starts domUs during a maintenance, but nothing
@@ -170,6 +180,7 @@ pub(crate) fn start_after_fencing(
         after: vec![],
         denied_by: vec![],
         fleet: false,
+        power_off: false,
         part: FailoverPart::default(),
         verbosity: console.verbosity,
     };

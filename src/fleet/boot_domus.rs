@@ -11,8 +11,8 @@ use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// The domUs with a config for the boot that should run here, or whose start still waits. The
-/// `known` ones and those that have moved to another host are left out.
+/// The domUs with a config for the boot that should run here, or whose start waits or is refused.
+/// The `known` ones and those that have moved to another host are left out.
 pub(super) fn expected_to_run(
     system: &dyn System,
     host_state: &HostState,
@@ -33,7 +33,9 @@ pub(super) fn expected_to_run(
         let should_run = has_own_resource && boot_state.should_run_here(domu, file);
         // Nothing has shown yet that it runs elsewhere, or that it may start here.
         let is_waiting = boot_state.is_waiting_to_start(domu);
-        if (should_run || is_waiting) && !host_state.has_moved_elsewhere(system, domu) {
+        let is_refused = host_state.why_config_is_foreign(system, config).is_some();
+        if (should_run || is_waiting || is_refused) && !host_state.has_moved_elsewhere(system, domu)
+        {
             domus.push(domu.clone());
         }
     }

@@ -7,6 +7,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::ConfigSummary;
 use crate::core::names::DomuName;
 use crate::core::remembered_fleet::RememberedFleet;
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
@@ -23,7 +24,11 @@ pub(crate) fn remember_this_host(
         remembered.merge(told);
         // Without drbd.conf this host would seem to have no peers.
         if host_state.drbd.read_errors.is_empty() {
-            let domus = running_on_drbd(host_state.all_configs(system), &host_state.domains);
+            let domus = domus_to_miss(
+                host_state.all_configs(system),
+                &host_state.domains,
+                &host_state.status_file.state_entries,
+            );
             remembered.note(&host_state.host, inventory::peers(host_state), domus);
         }
     })
@@ -37,15 +42,29 @@ pub(super) fn remember_answers(system: &dyn System, fleet: &mut Fleet) {
             remembered.merge(&inventory.remembered);
         }
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
-            let domus = running_on_drbd(&inventory.configs, &inventory.domains);
+            let domus = domus_to_miss(
+                &inventory.configs,
+                &inventory.domains,
+                &inventory.state_entries,
+            );
             remembered.note(&inventory.host, inventory.peers.clone(), domus);
         }
     });
     fleet.here.remembered = remembered;
 }
 
-fn running_on_drbd(configs: &[ConfigSummary], domains: &[Domain]) -> Vec<DomuName> {
-    let running: HashSet<&str> = domains.iter().map(|domain| domain.name.as_str()).collect();
+/// The domUs on DRBD that a host runs, or has sent away. The host that has received one may die
+/// before it has told anybody.
+fn domus_to_miss(
+    configs: &[ConfigSummary],
+    domains: &[Domain],
+    entries: &[StateEntry],
+) -> Vec<DomuName> {
+    let mut running: HashSet<&str> = domains.iter().map(|domain| domain.name.as_str()).collect();
+    let away = entries
+        .iter()
+        .filter(|entry| entry.state == MigrationState::Away);
+    running.extend(away.map(|entry| entry.domu.as_str()));
     configs
         .iter()
         .filter(|config| config.all_resources().next().is_some())

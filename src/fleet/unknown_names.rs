@@ -13,7 +13,7 @@ use crate::core::right_host::{CommandIntent, runs_elsewhere_message};
 use crate::core::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_lists;
+use crate::host::store::{domu_lists, remembered_fleet};
 use crate::msg;
 
 /// Where a command finds its domUs: on this host alone, or on all hosts that it has asked.
@@ -76,6 +76,11 @@ pub(crate) fn domu_not_found(
     }
     let text = if host_state.knows_domu(context.system, domu) {
         msg!("{} is not running on {}", domu, host_state.host)
+    } else if let Some(host) = remembered_fleet::read(context.system)
+        .host_with(domu.as_str())
+        .filter(|host| **host != host_state.host)
+    {
+        msg!("{} is not here. It may be on {}.", domu, host)
     } else {
         unknown_domu(domu, &known_domus(context, host_state))
     };

@@ -101,6 +101,7 @@ pub(crate) fn send_to(
         there.config = IfRequested::Known(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
             rivals: None,
+            has_foreign_disk: false,
             ..config_here.clone()
         }));
     }

@@ -8,6 +8,7 @@ use crate::core::asked::IfRequested;
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::Domu;
@@ -65,6 +66,14 @@ pub(crate) fn start_with_answered_hosts(
     let host_state = inspect::host_state(system, context.toolstack)
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
+    // Outside the boot folder, a second config for a disk may be meant, such as a rescue system.
+    if planned.path.starts_with(BOOT_FOLDER)
+        && !host_state.has_domain(domu)
+        && let Some(why) =
+            host_state.why_disks_are_foreign(system, domu, &planned.path, &planned.disks)
+    {
+        return Err(not_started(domu, Exit::Usage, why));
+    }
 
     let inquiry = &mut StartInquiry::new(system, &host_state).with_answered_hosts(answered_hosts);
     let wanted = WantedStart {

@@ -138,7 +138,9 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
             && !fleet.has_answered(host)
         {
             let mut advice = Vec::new();
-            let domus = fleet.here.remembered.domus_on(host);
+            let mut domus = fleet.here.remembered.domus_on(host);
+            // Those that it had sent away may be seen elsewhere.
+            domus.retain(|domu| fleet.domu(domu).current_host().is_none());
             if !domus.is_empty() {
                 advice.push(Advice::Do(msg!(
                     "These were running there: {}",

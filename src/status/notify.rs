@@ -112,7 +112,18 @@ pub(super) fn notify(
     if !news.is_empty()
         && let Err(why) = run_program(context, program, &news)
     {
-        return context.console.print_message(To::Err, &why);
+        context.err(why);
+        // The other hosts must not rely on what was told of a problem that has been over since.
+        let mut unchanged = earlier;
+        unchanged
+            .told
+            .retain(|key| current_notifier.told.contains(key));
+        if fleet.is_some()
+            && let Err(why) = notifier::save(system, unchanged)
+        {
+            context.err(why);
+        }
+        return;
     }
     if fleet.is_some()
         && let Err(why) = notifier::save(system, current_notifier)

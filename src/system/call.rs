@@ -46,6 +46,8 @@ pub struct Call {
     /// not take effect after another process has cleaned up. This does not apply to a watched
     /// program.
     pub dies_with_parent: bool,
+    /// When the program is ended, so are the processes that it has started.
+    pub ends_with_children: bool,
     /// The program changes something, so it keeps the locks of this process as long as it runs: all
     /// but the one which tells that the daemon runs. Otherwise the next holder of a lock could look
     /// at the host before a slow command changes it (a domU can then run twice, as tests/walks
@@ -103,6 +105,7 @@ impl Call {
             inherited_lock: None,
             hides_lock_from_children: false,
             dies_with_parent: false,
+            ends_with_children: false,
             is_change: false,
             log_file: None,
             companion: None,

@@ -121,7 +121,13 @@ impl ChildProgram {
     /// Sends the program a signal. Its pid cannot belong to another process before its end was
     /// seen.
     pub(crate) fn send_signal(&self, signal: Signal) {
-        let _ = rustix::process::kill_process(Pid::from_child(&self.child), signal);
+        let pid = Pid::from_child(&self.child);
+        let _ = if self.call.ends_with_children {
+            // A child that ignored SIGTERM would get no SIGKILL once the program has ended.
+            rustix::process::kill_process_group(pid, Signal::KILL)
+        } else {
+            rustix::process::kill_process(pid, signal)
+        };
     }
 
     /// Ends it by SIGTERM, or by SIGKILL if that does not help. False: it hangs in the kernel

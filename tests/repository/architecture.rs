@@ -15,7 +15,7 @@ const LAYERS: [&[&str]; 13] = [
     &["applets"],
     &["pacemaker"],
     &["batch", "failover", "hotplug", "lifecycle", "status"],
-    &["migration", "autostart"],
+    &["migration", "autostart", "power"],
     &["standby", "start"],
     &["fleet"],
     &["host"],

@@ -196,6 +196,8 @@ mod tests {
             "status --notify /bin/sh",
             "setup ALL --install",
             "forget web",
+            "power alpha off --yes",
+            "failover ALL --host alpha --power-off --yes",
             "migrate2 --fleet",
             "failover web --reason off",
             "failover ALL --host alpha --reason off --share web --on beta",

@@ -7,8 +7,8 @@
 //! * The *missing* hosts have a forced disk, are not connected for it, and have not answered over
 //!   ssh. Any of them may be running the domU.
 //! * The *named* hosts are those of `--dead`.
-//! * The *declared* hosts are those that the failover takes for dead: the named ones, those that
-//!   count as dead already, and at most one more that is implied ([`DeadHosts::new`]).
+//! * The *declared* hosts are those that the failover takes for dead: the named ones, and at most
+//!   one more that is implied ([`DeadHosts::new`]).
 //!
 //! Each missing host must be declared, and no declared host may show a sign of life.
 //! [`DeadHosts::check_no_sign_of_life`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
@@ -55,28 +55,16 @@ impl<'a> DeadHosts<'a> {
             }
         }
         let mut declared_hosts = facts.named_dead.to_vec();
-        // A host that counts as dead for these disks already needs no second word.
-        let counts_as_dead = |host: &&HostName| {
-            let mut with_host = forced_disks
-                .iter()
-                .filter(|disk| disk.link_to(host).is_some());
-            with_host.all(|disk| disk.dead_hosts.iter().any(|dead| dead.same_host(host)))
-        };
-        let (dead_already, newly_missing): (Vec<_>, Vec<_>) =
-            missing_hosts.iter().partition(counts_as_dead);
-        match (facts.last_host(), &newly_missing[..]) {
+        match (facts.last_host(), &missing_hosts[..]) {
             (Some(last), _) if was_contacted_in_vain(fleet, last) => {
                 add_host(&mut declared_hosts, last)
             }
             // With `--dead` the operator has said who is dead, so silence alone implies no host.
             (_, [only]) if declared_hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
-                declared_hosts.push((*only).clone())
+                declared_hosts.push(only.clone())
             }
             // Nothing is implied. `check_no_sign_of_life` refuses if a missing host is left undeclared.
             _ => {}
-        }
-        for host in dead_already {
-            add_host(&mut declared_hosts, host);
         }
         DeadHosts {
             facts,

@@ -89,7 +89,7 @@ impl DomuOnHost<'_> {
             ));
         }
         let config = self.snapshot.and_then(|snapshot| snapshot.config.found());
-        if let Some(config) = config.filter(|config| config.read_error.is_some()) {
+        if let Some(config) = config.filter(|it| it.read_error.is_some() || it.has_foreign_disk) {
             return Advice::Do(msg!(
                 "Correct {} on {}, then run there: {}",
                 config.path,

@@ -53,6 +53,7 @@ mod mismatches;
 mod namesakes;
 mod on_host;
 mod orphans;
+mod power_off;
 mod problem;
 mod problem_advice;
 mod quorum;

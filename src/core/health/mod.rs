@@ -18,6 +18,7 @@ mod evacuation;
 mod fleet;
 pub(crate) mod host;
 mod hotplug;
+pub(crate) mod power;
 pub(crate) mod settings;
 
 use crate::core::advice::{Advice, Note};

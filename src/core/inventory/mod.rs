@@ -245,6 +245,10 @@ pub struct ConfigSummary {
     pub other_paths: Vec<String>,
 }
 
+/// The text of [`Reachability::Alive`] for a host whose `migrate2` has answered a ping. Any other
+/// text is a lesser sign of life, which a hung host can give too.
+pub(crate) const ANSWERS_PING: &str = "it answers";
+
 /// What a witness sees of a host that does not answer the one who asks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -302,6 +302,7 @@ mod tests {
             settings: Some(settings_of(&[("memory", memory)])),
             requirements: None,
             rivals: None,
+            has_foreign_disk: false,
         })
     }
 

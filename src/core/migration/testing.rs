@@ -141,6 +141,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
             settings: None,
             requirements: None,
             rivals: None,
+            has_foreign_disk: false,
         })),
         resources_used_by_others: IfRequested::default(),
         bridges_used: IfRequested::default(),

@@ -185,6 +185,13 @@ fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     if domu.is_shown_running_by_drbd() {
         return Some(runs_elsewhere_message(name, host));
     }
+    if domu.on(host).is_none() {
+        return Some(msg!(
+            "{} is not here. It may be on {}, which does not answer.",
+            name,
+            host
+        ));
+    }
     Some(msg!("{} is not here. It may be on {}.", name, host))
 }
 

@@ -33,6 +33,9 @@ pub struct ConfigSnapshot {
     /// `read_error` says so too, for older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rivals: Option<RivalConfigs>,
+    /// It is in the boot folder and has the disk of another domU, so nothing starts from it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_foreign_disk: bool,
 }
 
 impl ConfigSnapshot {

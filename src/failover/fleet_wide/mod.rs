@@ -14,6 +14,8 @@ mod parts;
 
 pub(super) use parts::run_part;
 
+use std::collections::BTreeSet;
+
 use parts::PartRunner;
 
 use super::whole_host::{self, ask, select, start};
@@ -21,7 +23,7 @@ use super::{overlooked, report};
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, PlanLimits, RoomPlan};
+use crate::core::fleet::{DomuOnHost, Fleet, PlanLimits, RoomPlan};
 use crate::core::inventory::Inventory;
 use crate::core::names::{DomuName, HostName, has_host, join};
 use crate::failover::whole_host::select::OrphanSelection;
@@ -71,7 +73,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         dead,
         fleet: &fleet,
     };
-    let started = start_planned(&runner, &all_dead, &plan);
+    let starts = start_planned(&runner, &all_dead, plan.clone());
 
     let commanded = to_declare
         .iter()
@@ -79,17 +81,16 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         .filter(|host| runner.can_command(host));
     let is_declared = args.dry_run || runner.declare_on(commanded.collect());
 
-    output::print_parts_left_to_operator(&runner, &selection, &plan, &to_declare);
-    output::print_not_started(
-        context,
-        args,
-        dead,
-        &selection,
-        &plan,
-        &started,
-        &on_old_data,
-    );
-    let down_count = selection.down_domu_count().max(plan.starts.len());
+    output::print_parts_left_to_operator(&runner, &selection, &starts.last_plan, &to_declare);
+    output::print_not_started(context, args, dead, &selection, &starts, &on_old_data);
+    if !is_declared {
+        output::print_not_declared(context, args, dead);
+    }
+    let mut down: BTreeSet<&DomuName> = selection.orphans.down_domus().collect();
+    down.extend(&selection.without_config);
+    down.extend(plan.starts.iter().map(|(domu, _)| domu));
+    down.extend(&starts.running);
+    let (started, down_count) = (&starts.running, down.len());
     if args.dry_run {
         context.out(msg!("No changes made (dry run)."));
     } else if down_count > 0 {
@@ -119,13 +120,19 @@ fn inventory_with_capacity(
 
 /// The planned domUs of which DRBD cannot tell whether their data is the newest.
 fn domus_on_uncertain_data(selection: &OrphanSelection<'_>, plan: &RoomPlan) -> Vec<DomuName> {
+    let wanted = domus_of(plan);
     let orphans = selection.orphans.to_start.iter();
     orphans
-        .filter(|orphan| {
-            orphan.maybe_old_disk_state.is_some() && plan.host_of(&orphan.domu).is_some()
-        })
+        .filter(|orphan| orphan.maybe_old_disk_state.is_some() && wanted.contains(&orphan.domu))
         .map(|orphan| orphan.domu.clone())
         .collect()
+}
+
+/// The planned domUs, and those that wait for room. They get it if another one fails to start.
+fn domus_of(plan: &RoomPlan) -> Vec<DomuName> {
+    let planned = plan.starts.iter().map(|(domu, _)| domu);
+    let without_room = plan.without_room.iter().map(|request| &request.domu);
+    planned.chain(without_room).cloned().collect()
 }
 
 /// The survivors on which a start or a migration would wait for a dead host.
@@ -165,63 +172,63 @@ fn confirm(
     }
 }
 
-/// Carries out the plan, and then new plans for what is still down, until no host is left to try.
-/// Returns the domUs that are seen to run, or in a dry run those that would.
-fn start_planned(
-    runner: &PartRunner<'_>,
-    all_dead: &[HostName],
-    first_plan: &RoomPlan,
-) -> Vec<DomuName> {
-    let context = runner.context;
-    let mut wanted: Vec<DomuName> = first_plan
-        .starts
-        .iter()
-        .map(|(domu, _)| domu.clone())
-        .collect();
-    // The share of a host that takes no commands stays its own: the operator is told to start it.
-    wanted.retain(|domu| {
-        first_plan
-            .host_of(domu)
-            .is_some_and(|host| runner.can_command(host))
-    });
-    if runner.args.dry_run {
-        let has_passed = runner
-            .start_shares(first_plan)
-            .iter()
-            .all(|exit| *exit == Exit::Done);
-        return if has_passed { wanted } else { Vec::new() };
-    }
+/// What has come of the starts.
+struct Starts {
+    /// The domUs that are seen to run, or in a dry run those that would.
+    running: Vec<DomuName>,
+    tried: Vec<(DomuName, HostName)>,
+    /// What is left: the shares of hosts that take no commands, and the domUs without room.
+    last_plan: RoomPlan,
+}
 
-    let mut running = Vec::new();
-    let mut tried = Vec::new();
-    let mut plan = first_plan.clone();
-    while !runner.start_shares(&plan).is_empty() {
-        tried.extend(plan.starts);
+/// Carries out the plan, and then new plans for what is still down, until no host is left to try.
+fn start_planned(runner: &PartRunner<'_>, all_dead: &[HostName], plan: RoomPlan) -> Starts {
+    let context = runner.context;
+    let wanted = domus_of(&plan);
+    let mut starts = Starts {
+        running: Vec::new(),
+        tried: Vec::new(),
+        last_plan: plan,
+    };
+    loop {
+        let exits = runner.start_shares(&starts.last_plan);
+        let planned = starts.last_plan.starts.iter();
+        let commanded = planned.filter(|(_, host)| runner.can_command(host));
+        if runner.args.dry_run {
+            if exits.iter().all(|exit| *exit == Exit::Done) {
+                starts.running = commanded.map(|(domu, _)| domu.clone()).collect();
+            }
+            return starts;
+        }
+        starts.tried.extend(commanded.cloned());
+        if exits.is_empty() {
+            return starts;
+        }
+
         let fleet = match look_again(context, runner.fleet, all_dead) {
             Ok(fleet) => fleet,
             Err(failure) => {
                 context.err(failure.diagnostic.headline());
-                break;
+                return starts;
             }
         };
         let domus = fleet.domus_named(&wanted);
-        let runs = |domu: &&Domu<'_>| {
-            domu.current_host()
+        starts.running.clear();
+        for domu in &domus {
+            if domu
+                .current_host()
                 .and_then(DomuOnHost::running_domain)
                 .is_some()
-        };
-        running = domus
-            .iter()
-            .filter(runs)
-            .map(|domu| domu.name.clone())
-            .collect();
+            {
+                starts.running.push(domu.name.clone());
+            }
+        }
         let limits = PlanLimits {
             accepts_old_data: runner.args.accept_old_data,
-            tried: &tried,
+            tried: &starts.tried,
         };
-        plan = fleet.plan_failover(&domus, all_dead, limits);
+        starts.last_plan = fleet.plan_failover(&domus, all_dead, limits);
     }
-    running
 }
 
 /// Asks the survivors again. The dead hosts are not waited for: each start probes them itself.

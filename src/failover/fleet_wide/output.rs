@@ -1,5 +1,6 @@
 //! What `failover --fleet` prints beside the reports that every `failover ALL` has.
 
+use super::Starts;
 use super::parts::PartRunner;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -128,8 +129,7 @@ pub(super) fn print_not_started(
     args: &FailoverArgs,
     dead: &HostName,
     selection: &OrphanSelection<'_>,
-    plan: &RoomPlan,
-    started: &[DomuName],
+    starts: &Starts,
     on_old_data: &[DomuName],
 ) {
     let OrphanSelection { fleet, orphans, .. } = selection;
@@ -173,21 +173,31 @@ pub(super) fn print_not_started(
         &[on_old_data, &uncertain].concat(),
     );
 
+    let plan = &starts.last_plan;
     if !plan.without_room.is_empty() {
         let domus = join(plan.without_room.iter().map(|request| &request.domu), ", ");
         let text = msg!("Not started, for lack of memory: {}", domus);
         print(text, Advice::If(msg!("you have made room"), again.clone()));
     }
-    let mut failed = Vec::new();
-    for (domu, host) in &plan.starts {
-        let was_commanded = *host == fleet.here.host || fleet.accepts_commands(host);
-        if was_commanded && !started.contains(domu) && !args.dry_run {
-            failed.push(domu);
-        }
-    }
+    let mut failed = unique(starts.tried.iter().map(|(domu, _)| domu));
+    failed.retain(|domu| !starts.running.contains(domu));
     if !failed.is_empty() {
         let text = msg!("Not seen running: {}", join(failed, ", "));
         print(text, Advice::If(msg!("that is resolved"), again));
     }
     report::warn_of_other_absent_hosts(context, args, dead, &selection.declaration);
+}
+
+pub(super) fn print_not_declared(context: Context<'_>, args: &FailoverArgs, dead: &HostName) {
+    let text = msg!(
+        "Not every host has finished its part, so a start may still wait for {}.",
+        dead
+    );
+    let again = Advice::If(
+        msg!("that is resolved"),
+        failover_all_command(args, dead, &args.dead),
+    );
+    context
+        .console
+        .print_with_advice(To::Err, &text, &[again], ADVICE_INDENT);
 }

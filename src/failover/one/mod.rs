@@ -136,7 +136,7 @@ fn attempt_failover(
         output::print_warnings(context, &us, &checked, &old_data);
     }
     if args.dry_run {
-        output::print_dry_run(context, domu);
+        output::print_dry_run(context, domu, &us);
         return Ok(AttemptEnd::Done(Exit::Done));
     }
     let can_ask = pass == CheckPass::First && !args.yes && context.console.is_interactive();

@@ -65,8 +65,12 @@ pub(super) fn print_warnings(
     }
 }
 
-pub(super) fn print_dry_run(context: Context<'_>, domu: &DomuName) {
-    let text = msg!("Dry run: no changes made. {} could be started here.", domu);
+pub(super) fn print_dry_run(context: Context<'_>, domu: &DomuName, us: &HostName) {
+    let text = msg!(
+        "Dry run: no changes made. {} could be started on {}.",
+        domu,
+        us
+    );
     context.console.print_message(To::Out, &text);
 }
 

@@ -28,11 +28,11 @@ pub(super) fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
         Some(host) if !args.dead.is_empty() => named_dead_hosts(args, host),
         _ => Vec::new(),
     };
-    let reason = quoted(args.reason.trim());
+    let reason = typed_reason(args);
     let command = OwnCommand::Failover {
         domu,
         dead: &dead,
-        reason: Some(&reason),
+        reason: reason.as_deref(),
     };
     command.to_string()
 }
@@ -44,13 +44,13 @@ pub(crate) fn failover_all_command(
     dead: &HostName,
     also_dead: &[HostName],
 ) -> String {
-    let reason = quoted(args.reason.trim());
+    let reason = typed_reason(args);
     let command = OwnCommand::FailoverAll {
         host: dead,
         dead: also_dead,
         except: &args.except,
         fleet: args.fleet,
-        reason: Some(&reason),
+        reason: reason.as_deref(),
     };
     command.to_string()
 }
@@ -72,4 +72,10 @@ pub(super) fn failover_all_for(
     } else {
         command.on(host)
     }
+}
+
+/// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be true
+/// after a dry run, or of another host.
+fn typed_reason(args: &FailoverArgs) -> Option<String> {
+    (!args.power_off).then(|| quoted(args.reason.trim()))
 }

@@ -182,7 +182,10 @@ pub(super) fn print_risks(
         "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
         dead_names
     );
-    context.console.print_message(To::Err, &text);
+    // With `--power-off` the hosts are off, and their risks were told before that.
+    if !args.power_off {
+        context.console.print_message(To::Err, &text);
+    }
     let named: Vec<_> = shares
         .iter()
         .map(|(host, domus)| (host, fleet.domus_named(domus)))

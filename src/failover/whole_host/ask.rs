@@ -50,13 +50,7 @@ pub(crate) fn ask_fleet_with_inventory(
     here: Inventory,
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
-    // No domU is named, so the request is about all. The hosts are contacted even without a
-    // migration key, because a refused login is a sign of life too.
-    let request = FleetRequest {
-        said_to_be_dead: dead.to_vec(),
-        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
-    };
-    let fleet = fleet::ask(context.system, here, &request, dead);
+    let fleet = ask_all_about(context, here, dead);
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
     // `--host`. `select_orphans` warns of the others.
     if let Some(host) = dead.first() {
@@ -67,6 +61,17 @@ pub(crate) fn ask_fleet_with_inventory(
         check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }
     Ok(fleet)
+}
+
+/// Asks all hosts, and has each probe the dead ones.
+pub(crate) fn ask_all_about(context: Context<'_>, here: Inventory, dead: &[HostName]) -> Fleet {
+    // No domU is named, so the request is about all. The hosts are contacted even without a
+    // migration key, because a refused login is a sign of life too.
+    let request = FleetRequest {
+        said_to_be_dead: dead.to_vec(),
+        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
+    };
+    fleet::ask(context.system, here, &request, dead)
 }
 
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.

@@ -73,7 +73,11 @@ pub(crate) fn run_failovers(
             // With `--verbose` the process has printed its result itself.
             if exit == Exit::Done && !args.verbosity.verbose {
                 let text = if args.dry_run {
-                    msg!("Dry run: no changes made. {} could be started here.", domu)
+                    msg!(
+                        "Dry run: no changes made. {} could be started on {}.",
+                        domu,
+                        us
+                    )
                 } else {
                     msg!("{} is now running on {}.", domu, us)
                 };

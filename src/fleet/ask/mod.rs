@@ -23,7 +23,7 @@ pub(crate) use transitive::ask_transitively;
 use super::{dependents, local};
 use crate::core::fleet::{Fleet, HostAnswer};
 use crate::core::inventory::{Inventory, InventoryScope, hosts_that_may_have_domus};
-use crate::core::names::{DomuName, HostName, add_host};
+use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::memory;
 use crate::fleet::own_inventory;
@@ -173,6 +173,13 @@ pub(crate) fn ask_with_optional_hosts(
     declarations::end_for_responding_hosts(system, &mut fleet);
     if request.scopes.iter().all(|scope| scope.domus.is_empty()) {
         memory::remember_answers(system, &mut fleet);
+        // Only an old record may have named it, which the answers have just corrected.
+        let mut still_named = fleet.here.remembered.other_hosts(&fleet.here.host);
+        still_named.extend_from_slice(optional_hosts);
+        still_named.extend(fleet.inventories().iter().flat_map(|it| it.known_hosts()));
+        fleet
+            .unrelated_hosts
+            .retain(|asked| has_host(&still_named, &asked.host));
     }
     fleet
 }

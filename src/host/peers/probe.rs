@@ -7,7 +7,7 @@
 use super::{MAX_PARALLEL_HOSTS, signs_of_life};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::ProbeResult;
-use crate::core::inventory::Reachability;
+use crate::core::inventory::{ANSWERS_PING, Reachability};
 use crate::core::names::HostName;
 use crate::host::observe::inspect;
 use crate::peer::other_addresses::OtherAddressProbes;
@@ -45,11 +45,15 @@ pub(crate) fn reachability(
     let answers = system.run_all(&calls, MAX_PARALLEL_HOSTS);
     let mut probed = Vec::new();
     for ((peer, answer), address_probes) in peers.iter().zip(answers).zip(address_probes) {
+        let pong = peer.parse_pong(answer);
+        let has_answered = pong
+            .as_ref()
+            .is_ok_and(|pong| pong.host.same_host(&peer.host));
         let result = match connected_resource(&peer.host) {
-            Some(name) => Reachability::Alive(format!("{name} is connected to it")),
-            None => {
-                reachability_from_ping(system, &peer.host, peer.parse_pong(answer), address_probes)
+            Some(name) if !has_answered => {
+                Reachability::Alive(format!("{name} is connected to it"))
             }
+            _ => reachability_from_ping(system, &peer.host, pong, address_probes),
         };
         // If DRBD cannot be read, it may be connected to the host, so silence proves nothing.
         let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
@@ -126,7 +130,7 @@ fn reachability_from_ping(
         return Reachability::Alive(format!("it responds at {address}"));
     }
     match answer {
-        Ok(pong) if pong.host.same_host(host) => Reachability::Alive("it answers".to_string()),
+        Ok(pong) if pong.host.same_host(host) => Reachability::Alive(ANSWERS_PING.to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
         Err(error) => match error.fault {
             PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,

@@ -21,6 +21,7 @@ pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod notifier;
 pub(crate) mod parsed_configs;
+pub(crate) mod power_tab;
 pub(crate) mod remembered_fleet;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;

@@ -41,6 +41,22 @@ pub enum SshFailure {
 }
 
 impl SshFailure {
+    /// Whether the keys or the programs are set up wrongly, so that a healthy peer fails too.
+    pub(crate) fn is_fault_of_setup(self) -> bool {
+        matches!(
+            self,
+            SshFailure::NotAuthorised
+                | SshFailure::UnknownHostKey
+                | SshFailure::HostKeyChanged
+                | SshFailure::KeyReadableByOthers
+                | SshFailure::Passphrase
+                | SshFailure::NoCommonAlgorithm
+                | SshFailure::NoClient
+        )
+    }
+}
+
+impl SshFailure {
     /// Whether the peer did not react, so it may be dead.
     pub(crate) fn is_silence(self) -> bool {
         matches!(

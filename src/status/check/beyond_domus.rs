@@ -1,6 +1,8 @@
 //! The findings that are not about the checked domUs, but about other domUs and about the files of
 //! the hosts. They are looked for only in a check of all domUs.
 
+use std::collections::BTreeMap;
+
 use super::snapshots::snapshots_in;
 use crate::core::batch::planner::PlanRules;
 use crate::core::diagnostic::Subject;
@@ -8,13 +10,16 @@ use crate::core::drbd::Replica;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
+use crate::core::health::power::{PowerFacts, table_finding};
 use crate::core::health::{Finding, HostFacts};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_lists;
+use crate::host::store::{domu_lists, power_tab};
 use crate::msg;
+use crate::power;
+use crate::system::System;
 
 /// All of these findings. `whole_fleet` is `None` with `--peer`, which asks only one host.
 pub(super) fn findings(
@@ -28,6 +33,7 @@ pub(super) fn findings(
     if let Some(fleet) = whole_fleet {
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
+        found.extend(power_switches(context.system, fleet));
     }
     found.extend(failed_disks(facts, &host_state));
     let managed = fleet::known_domus(context, &host_state);
@@ -35,6 +41,29 @@ pub(super) fn findings(
     found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
     found.extend(stray_replicas(context, host_state, checked)?);
     Ok(found)
+}
+
+/// Asks every switch of power-tab.txt. A host without that file has no finding.
+fn power_switches(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
+    let table = match power_tab::read(system) {
+        Ok(table) if table.ways.is_empty() => return Vec::new(),
+        Ok(table) => table,
+        Err(note) => return vec![table_finding(note)],
+    };
+    let switches = table.ways.iter().flat_map(|way| &way.switches);
+    let mut known_options = BTreeMap::new();
+    for agent in unique(switches.map(|switch| switch.agent.as_str())) {
+        if let Some(options) = power::known_options(system, agent) {
+            known_options.insert(agent, options);
+        }
+    }
+    let facts = PowerFacts {
+        table: &table,
+        readings: power::read(system, &Vec::from_iter(&table.ways)),
+        known_options,
+        fleet,
+    };
+    facts.findings()
 }
 
 /// The failed disks here that belong to no checked domU, as on a standby.

@@ -13,15 +13,19 @@ use crate::core::fleet::{Orphan, Orphans};
 use crate::core::names::{HostName, unique};
 use crate::msg;
 
-/// The commands that start the orphans.
-pub(super) fn failover_commands(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
+/// The commands that start the orphans. `failover_all` is the usual one.
+pub(super) fn failover_commands(
+    dead: &HostName,
+    orphans: &Orphans,
+    failover_all: Advice,
+) -> Vec<Advice> {
     // If a domU that may have been running would be skipped, `failover ALL` says what it needs.
     let skips_running_domu = orphans
         .skipped
         .iter()
         .any(|(_, why)| why.may_have_been_running());
     if skips_running_domu {
-        return vec![Advice::failover_all_if_dead(dead)];
+        return vec![failover_all];
     }
     let startable = startable_orphans(orphans);
     if startable.is_empty() {
@@ -39,7 +43,7 @@ pub(super) fn failover_commands(dead: &HostName, orphans: &Orphans) -> Vec<Advic
         [(only, host)] if orphans.to_start.is_empty() => {
             vec![Advice::failover_if_dead(dead, &only.domu).on(host)]
         }
-        _ => vec![Advice::failover_all_if_dead(dead)],
+        _ => vec![failover_all],
     }
 }
 

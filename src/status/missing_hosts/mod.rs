@@ -8,13 +8,15 @@
 mod commands;
 
 use crate::core::advice::{self, Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
     Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, PlanLimits, Problem, RoomPlan,
 };
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, join};
+use crate::core::names::{DomuName, HostName, has_host, join, unique};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
+use crate::host::store::power_tab;
 use crate::msg;
 use crate::system::System;
 use commands::failover_commands;
@@ -28,6 +30,8 @@ pub(super) struct MissingHosts<'a> {
     domus: &'a [Domu<'a>],
     /// The domUs that Pacemaker starts when their host was fenced. They need no failover.
     cluster_domus: ExternallyManagedDomus,
+    /// The hosts that this one can switch off.
+    switched_hosts: Vec<HostName>,
 }
 
 impl<'a> MissingHosts<'a> {
@@ -42,7 +46,10 @@ impl<'a> MissingHosts<'a> {
         } else {
             ExternallyManagedDomus::of_running_pacemaker(system)
         };
+        // `check` names the faults of the table.
+        let switched_hosts = power_tab::read(system).unwrap_or_default().hosts();
         MissingHosts {
+            switched_hosts,
             fleet,
             domus,
             cluster_domus,
@@ -51,6 +58,18 @@ impl<'a> MissingHosts<'a> {
 
     /// Why the host has not answered, and what to do.
     pub(super) fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
+        let mut note = self.note_of_ssh_and_drbd(host, no_answer);
+        let may_hang = no_answer.is_silence()
+            && self.fleet.sign_of_life(host).is_some()
+            && self.fleet.check_does_not_answer(host).is_ok();
+        if may_hang && has_host(&self.switched_hosts, host) {
+            let by_power = OwnCommand::FailoverByPower(host);
+            note.advice.push(by_power.as_fix_if(msg!("{} hangs", host)));
+        }
+        note
+    }
+
+    fn note_of_ssh_and_drbd(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         // The host has responded, or its name is mistyped, or there is no key to ask it with.
         if !no_answer.is_silence() {
             return Note::new(no_answer.describe(), no_answer.advice_unless_silent());
@@ -72,6 +91,30 @@ impl<'a> MissingHosts<'a> {
         } else {
             Note::new(no_answer.describe(), self.advice_if_dead(host))
         }
+    }
+
+    /// The one command for a dead host. An earlier death is named again, because that host may have
+    /// come back where no survivor could see it.
+    fn failover_all(&self, dead: &HostName) -> Advice {
+        let inventories = self.fleet.inventories();
+        let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
+        let mut dead_already = unique(declared.map(|declared| declared.host.clone()));
+        dead_already.retain(|host| !host.same_host(dead) && self.fleet.may_be_dead(host));
+        if dead_already.is_empty() && has_host(&self.switched_hosts, dead) {
+            return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
+        }
+        if dead_already.is_empty() {
+            return Advice::failover_all_if_dead(dead);
+        }
+        let command = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &dead_already,
+            except: &[],
+            fleet: true,
+            reason: None,
+        };
+        let others = join(&dead_already, ", ");
+        command.as_fix_if(msg!("{} is dead, and {} has stayed off", dead, others))
     }
 
     /// The domUs that `failover ALL` would start. Nothing, if the host shows any sign of life.
@@ -122,9 +165,9 @@ impl<'a> MissingHosts<'a> {
                 advice.push(sentence);
                 // `failover ALL` first makes the missing copies of configs, if it can. So it may
                 // start these domUs after all, and otherwise says what is wrong.
-                vec![Advice::failover_all_if_dead(dead)]
+                vec![self.failover_all(dead)]
             }
-            None => failover_commands(dead, &orphans),
+            None => failover_commands(dead, &orphans, self.failover_all(dead)),
         };
         // The failover of the fleet also saves that the host is dead.
         let has_fleet_failover = failovers
@@ -202,7 +245,7 @@ impl<'a> MissingHosts<'a> {
             "These would wait for it at their next start: {}",
             join(domus, ", ")
         );
-        vec![Advice::Do(text), Advice::failover_all_if_dead(dead)]
+        vec![Advice::Do(text), self.failover_all(dead)]
     }
 
     /// Says for each host which orphans can start there: first those with the newest data, then

@@ -112,11 +112,21 @@ impl Orphans {
 
     /// How many domUs are down that may have been running.
     pub(crate) fn down_domu_count(&self) -> usize {
+        self.down_domus().count()
+    }
+
+    pub(crate) fn down_domus(&self) -> impl Iterator<Item = &DomuName> {
+        let maybe_kept_off = self.maybe_kept_off.iter().map(|(orphan, _)| orphan);
         let skipped = self
             .skipped
             .iter()
             .filter(|(_, why)| why.may_have_been_running());
-        self.to_start.len() + self.maybe_kept_off.len() + skipped.count()
+        let orphans = self
+            .to_start
+            .iter()
+            .chain(maybe_kept_off)
+            .chain(skipped.map(|(orphan, _)| orphan));
+        orphans.map(|orphan| &orphan.domu)
     }
 
     /// The names of all these domUs, except those that are kept off.

@@ -90,8 +90,9 @@ impl<'a> Domu<'a> {
         hosts
     }
 
-    /// What the domU needs of these hosts. They are preferred in the order of its entry. Where its
-    /// config tells no memory, `unknown_mib` counts. `None` if there is no host.
+    /// What the domU needs of these hosts. They are preferred in the order of its entry, but those
+    /// that are about to go down come last. Where its config tells no memory, `unknown_mib` counts.
+    /// `None` if there is no host.
     pub(in crate::core::fleet) fn room_request(
         &self,
         mut hosts: Vec<HostName>,
@@ -115,7 +116,10 @@ impl<'a> Domu<'a> {
             .collect();
         hosts.sort_by_key(|host| {
             let position = entry_hosts.iter().position(|named| named.same_host(host));
-            position.unwrap_or(usize::MAX)
+            let may_go_down = self
+                .inventory_for_failover(host)
+                .is_some_and(|there| there.maintenance.is_some() || there.may_go_down);
+            (may_go_down, position.unwrap_or(usize::MAX))
         });
         let with_memory = |host: HostName| {
             let mib = self.start_needs_on(&host).and_then(|needs| needs.memory);

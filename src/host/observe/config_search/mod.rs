@@ -216,6 +216,7 @@ impl HostState {
             requirements: Some(self.requirements_of_config(system, config)),
             settings: Some(config.settings.clone()),
             rivals,
+            has_foreign_disk: false,
         };
         (observed, self.disks_of_config(system, &config.disks))
     }
@@ -230,6 +231,7 @@ fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>)
         settings: None,
         requirements: None,
         rivals,
+        has_foreign_disk: false,
     };
     (observed, Vec::new())
 }

@@ -4,11 +4,11 @@ use super::folder_of;
 use super::parsed_file::ParsedFile;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::RivalConfigs;
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{ConfigSummary, HostProblem};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::own_resources_of;
+use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -25,11 +25,8 @@ impl HostState {
         let differing = all.filter(|rivals| !rivals.are_equal && is_wanted(&rivals.domu));
         let mut found: Vec<Message> = differing.map(RivalConfigs::describe).collect();
         for config in self.all_configs(system) {
-            if config.is_for_boot()
-                && is_wanted(&config.domu)
-                && let Some(disk) = config.first_written_resource()
-            {
-                found.extend(self.disk_of_other_domu(system, &config.domu, &config.path, disk));
+            if config.is_for_boot() && is_wanted(&config.domu) {
+                found.extend(self.why_config_is_foreign(system, config));
             }
         }
         found
@@ -38,9 +35,35 @@ impl HostState {
             .collect()
     }
 
+    /// `disk_of_other_domu` for the first disk that a domU with this config would write to.
+    pub(crate) fn why_config_is_foreign(
+        &self,
+        system: &dyn System,
+        config: &ConfigSummary,
+    ) -> Option<Message> {
+        self.disk_of_other_domu(
+            system,
+            &config.domu,
+            &config.path,
+            config.first_written_resource()?,
+        )
+    }
+
+    /// `disk_of_other_domu` for the first of these disks that the domU would write to.
+    pub(crate) fn why_disks_are_foreign(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        path: &str,
+        disks: &[DiskSnapshot],
+    ) -> Option<Message> {
+        let written = own_resources_of(disks.iter().filter(|disk| disk.writable));
+        self.disk_of_other_domu(system, domu, path, written.first()?)
+    }
+
     /// Why the boot does not start `domu` from the file at `path`, if its first `disk` is that of
     /// another domU.
-    pub(crate) fn disk_of_other_domu(
+    fn disk_of_other_domu(
         &self,
         system: &dyn System,
         domu: &DomuName,

@@ -79,7 +79,14 @@ impl HostState {
 
         // The config. Its disks count only without a domain, whose own disks may differ from them.
         if !is_arrival {
-            let (config, disks_of_config) = self.find_config(system, domu);
+            let (mut config, disks_of_config) = self.find_config(system, domu);
+            if let Some(config) = config
+                .as_mut()
+                .filter(|it| it.is_in_boot_folder() && !has_domain)
+            {
+                let why = self.why_disks_are_foreign(system, domu, &config.path, &disks_of_config);
+                config.has_foreign_disk = why.is_some();
+            }
             snapshot.config = IfRequested::Known(config);
             if !has_domain {
                 snapshot.disks = IfRequested::Known(disks_of_config);

@@ -13,7 +13,6 @@ use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
-use crate::core::storage::own_resources_of;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -96,9 +95,8 @@ fn refuse_disks_of_others(
 ) {
     for planned in found {
         if let Ok(start) = planned
-            && let [disk, ..] =
-                own_resources_of(start.disks.iter().filter(|disk| disk.writable))[..]
-            && let Some(why) = host_state.disk_of_other_domu(system, &start.domu, &start.path, disk)
+            && let Some(why) =
+                host_state.why_disks_are_foreign(system, &start.domu, &start.path, &start.disks)
         {
             *planned = Err(ConfigError::Refused(vec![why.english()]));
         }

@@ -96,6 +96,12 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
         Preset::Fresh => before_setup(Lab::pair(generation, toolstack, form)),
     };
     write_drbd_conf(&lab, generation);
+    // `setup ALL` needs root's own ssh.
+    lab.with(|fleet| {
+        for host in fleet.hosts.values_mut() {
+            host.root_ssh = true;
+        }
+    });
     if new.pacemaker {
         lab.with(|f| f.has_handlers = true);
         for resource in lab.fleet().resources {
@@ -107,8 +113,8 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     Ok(folder)
 }
 
-/// Takes the pair back to where docs/first-migration.md begins: root can log in on both hosts, and
-/// only the domU's home has its config.
+/// Takes the pair back to where docs/first-migration.md begins: there are no keys, and only the
+/// domU's home has its config.
 fn before_setup(lab: Lab) -> Lab {
     let has_xl = lab.with(|fleet| fleet.host("dom0-alpha").xl.is_some());
     let toolstack = if has_xl { "xl" } else { "xm" };
@@ -116,7 +122,6 @@ fn before_setup(lab: Lab) -> Lab {
     lab.run("dom0-alpha", &["drbdadm", "secondary", "web"]);
     lab.with(|fleet| {
         for host in fleet.hosts.values_mut() {
-            host.root_ssh = true;
             let key = format!("/root/.ssh/xen-migrate-{}", host.name);
             for path in [
                 &key,

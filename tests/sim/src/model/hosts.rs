@@ -8,7 +8,7 @@ use crate::hotplug::HotplugState;
 
 use crate::model::{Domain, Fleet, Millis, Pid};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use xen_drbd::core::drbd::DrbdVersion;
@@ -38,6 +38,9 @@ pub struct Host {
     /// Other names that resolve to it.
     pub aliases: Vec<String>,
     pub powered: bool,
+    /// The PDUs whose outlet for this host is switched off.
+    #[serde(default)]
+    pub outlets_off: BTreeSet<String>,
     /// How often it has booted.
     pub boots: u32,
     /// When it booted last.
@@ -148,6 +151,7 @@ impl Host {
             address: format!("192.0.2.{number}"),
             aliases: Vec::new(),
             powered: true,
+            outlets_off: BTreeSet::new(),
             boots: 1,
             booted_at: 0,
             xl: Some(Version::new(4, 17)),

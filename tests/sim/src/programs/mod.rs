@@ -10,6 +10,7 @@ pub mod drbdadm_change;
 pub mod drbdadm_conf;
 pub mod drbdadm_disk;
 pub mod drbdsetup;
+mod fence_agents;
 pub mod misc;
 pub mod net_files;
 mod send_stream;
@@ -138,6 +139,7 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
         "drbdadm" => Some(drbdadm::run(ctx, &args)),
         "dd" => Some(drbdadm_disk::dd(ctx, &args)),
         "drbdsetup" => Some(drbdsetup::run(ctx, &args)),
+        agent @ ("fence_ipmilan" | "fence_apc_snmp") => Some(fence_agents::run(ctx, agent, &args)),
         "ssh" => Some(ssh::run(ctx, &args)),
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {
             Some(ssh::as_process(ctx, ctx.host, argv, None))

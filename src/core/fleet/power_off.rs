@@ -1,0 +1,156 @@
+//! Whether a host may be switched off: one that was emptied, or one that is said to be dead.
+
+use std::collections::BTreeMap;
+
+use super::{DependencyFacts, Fleet, HostAnswer};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Role;
+use crate::core::exit::{Exit, Failure};
+use crate::core::inventory::{ANSWERS_PING, Inventory, Reachability};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, has_host, join, unique};
+use crate::msg;
+
+impl Fleet {
+    /// Refuses unless the host has shown that it runs no guest, and no guest elsewhere needs it.
+    pub(crate) fn check_may_lose_power(&self, host: &HostName) -> Result<(), Failure> {
+        let Some(there) = self.inventory_of(host) else {
+            let text = msg!("{} does not answer, so it may run domUs.", host);
+            let failover = OwnCommand::FailoverByPower(host).as_fix_if(msg!("{} is dead", host));
+            return Err(Failure::new(Exit::Unreachable, text).with_advice(failover));
+        };
+        let refusal = |text, advice| Err(Failure::new(Exit::Refused, text).with_advice(advice));
+        let see_status = OwnCommand::StatusOfFleet.as_see();
+        if !there.read_errors.is_empty() {
+            let why = there.read_errors.join("; ");
+            let text = msg!("cannot tell what is on {}: {}\nNo changes made.", host, why);
+            return refusal(text, see_status);
+        }
+
+        let domains = there.domains.iter();
+        let guests = domains.filter(|domain| domain.is_guest(&there.domains));
+        let mut names: Vec<String> = guests.map(|domain| domain.name.clone()).collect();
+        let arriving = there.receiving.iter().chain(&there.busy_domus);
+        names.extend(arriving.map(ToString::to_string));
+        if !names.is_empty() {
+            let text = msg!("{} still has: {}", host, join(unique(names), ", "));
+            return refusal(text, OwnCommand::MigrateAll.as_fix().on(host));
+        }
+
+        let facts = DependencyFacts {
+            replicas: &there.replicas,
+            configured: &there.configured,
+            planned_uses: &[],
+            fleet: Some(&self.seen_from(there)),
+        };
+        let mut dependents = facts.dependents();
+        dependents.retain(|dependent| dependent.keeps_host_up());
+        if !dependents.is_empty() {
+            let names = join(dependents.iter().map(|dependent| &dependent.name), ", ");
+            let text = msg!(
+                "These need {} for their disk or their quorum: {}",
+                host,
+                names
+            );
+            return refusal(text, see_status);
+        }
+        Ok(())
+    }
+
+    /// The same answers, as if another host had asked for them.
+    fn seen_from(&self, there: &Inventory) -> Fleet {
+        let mut others = self.others.clone();
+        others.retain(|other| !other.answer.as_ref().is_ok_and(|it| it.host == there.host));
+        others.push(HostAnswer {
+            host: self.here.host.clone(),
+            answer: Ok(self.here.clone()),
+        });
+        Fleet {
+            here: there.clone(),
+            others,
+            unrelated_hosts: Vec::new(),
+            probe_results: Vec::new(),
+        }
+    }
+
+    /// Refuses to switch off a host that is said to be dead, but answers this host or a witness.
+    pub(crate) fn check_does_not_answer(&self, host: &HostName) -> Result<(), Failure> {
+        let answers = Reachability::Alive(ANSWERS_PING.to_string());
+        let mut probes = self.probe_results_for(host);
+        let (text, advice) = if self.has_answered(host) {
+            let text = msg!("{} answers, so it is not switched off.", host);
+            (text, OwnCommand::MigrateAll.as_fix().on(host))
+        } else if let Some(probe) = probes.find(|probe| probe.reachability == answers) {
+            let text = msg!(
+                "{} answers {}, so it is not switched off.",
+                host,
+                probe.witness
+            );
+            (
+                text,
+                Advice::Do(msg!("Check the link from {}.", self.here.host)),
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Failure::new(Exit::Refused, text).with_advice(advice))
+    }
+
+    /// Refuses if this host may be the one that is cut off: it reaches nobody, although there are
+    /// other hosts than the dead ones.
+    pub(crate) fn check_is_not_isolated(&self, dead: &[HostName]) -> Result<(), Failure> {
+        let counts_as_dead = |host: &HostName| {
+            has_host(dead, host)
+                || self
+                    .here
+                    .dead_hosts
+                    .iter()
+                    .any(|it| it.host.same_host(host))
+        };
+        let mut silent: Vec<&HostName> = self.unanswered_hosts().map(|(host, _)| host).collect();
+        silent.retain(|host| self.may_be_dead(host) && !counts_as_dead(host));
+        if silent.is_empty() || !self.witnesses().is_empty() {
+            return Ok(());
+        }
+        let text = msg!(
+            "No other host answers, so {} may be the one that is cut off. Nothing is switched off.",
+            self.here.host
+        );
+        let options = join(silent.iter().map(|host| format!("--dead {host}")), " ");
+        let advice = Advice::Do(msg!(
+            "If the others are dead too, add: {}",
+            Message::command(options)
+        ));
+        Err(Failure::new(Exit::Refused, text).with_advice(advice))
+    }
+
+    /// The resources that the host may be using, and of which no survivor has an UpToDate disk.
+    /// Their domUs would go down with it, and not start again.
+    pub(crate) fn resources_only_good_on(&self, host: &HostName) -> Vec<&ResourceName> {
+        let mut has_good_disk = BTreeMap::new();
+        for inventory in self.inventories() {
+            for configured in inventory.configured.iter().filter(|it| it.has_host(host)) {
+                let replica = inventory.replica(&configured.resource);
+                if let Some(replica) = replica.filter(|it| it.is_up()) {
+                    let is_good = replica.is_up_to_date() || replica.role == Role::Primary;
+                    *has_good_disk.entry(&configured.resource).or_default() |= is_good;
+                }
+            }
+        }
+        has_good_disk.retain(|_, is_good: &mut bool| !*is_good);
+        has_good_disk.into_keys().collect()
+    }
+
+    /// What still comes from a host that does not answer, as from a hung one.
+    pub(crate) fn sign_of_life(&self, host: &HostName) -> Option<Message> {
+        if let Some(no_answer) = self.no_answer(host).filter(|it| it.has_responded()) {
+            return Some(no_answer.describe());
+        }
+        if let Some(resource) = self.here.resource_connected_to(host) {
+            return Some(msg!("DRBD {} is connected to it", resource));
+        }
+        let (witness, how) = self.witness_that_reaches(host)?;
+        Some(msg!("{}: {}", witness, how))
+    }
+}

@@ -1,0 +1,118 @@
+//! Whether `failover --power-off` would work now.
+
+use super::Finding;
+use crate::core::advice::Note;
+use crate::core::diagnostic::Subject;
+use crate::core::fleet::Fleet;
+use crate::core::names::{HostName, has_host, unique};
+use crate::core::power::{POWER_TAB, Power, PowerTable, WayReading, has_separate_outlets};
+use crate::core::similar::did_you_mean;
+use crate::msg;
+use std::collections::BTreeMap;
+
+const CHECK: &str = "power";
+
+pub(crate) struct PowerFacts<'a> {
+    pub table: &'a PowerTable,
+    /// One for each way of the table.
+    pub readings: Vec<WayReading<'a>>,
+    /// The options of each agent that has listed them.
+    pub known_options: BTreeMap<&'a str, Vec<String>>,
+    pub fleet: &'a Fleet,
+}
+
+/// The finding for a fault in the table.
+pub(crate) fn table_finding(note: Note) -> Finding {
+    Finding::warning(Subject::File(POWER_TAB.into()), CHECK, note)
+}
+
+impl PowerFacts<'_> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let mut found = self.unknown_options();
+        let inventories = self.fleet.inventories();
+        let known = unique(inventories.iter().flat_map(|it| it.known_hosts()));
+        for host in self.table.hosts() {
+            if has_host(&known, &host) || self.fleet.has_answered(&host) {
+                found.extend(self.switches_of(&host));
+            } else {
+                let what = msg!("{} has a switch for it, but no host knows it", POWER_TAB);
+                let note = Note::new(what, did_you_mean(host.as_str(), &known));
+                found.push(Finding::warning(&host, CHECK, note));
+            }
+        }
+        // The first inventory is that of this host, which never switches itself off.
+        for other in inventories.iter().skip(1) {
+            if self.table.ways_of(&other.host).is_empty() {
+                let what = msg!("{} has no switch for it", POWER_TAB);
+                found.push(Finding::warning(&other.host, CHECK, what));
+            }
+        }
+        found
+    }
+
+    /// An agent ignores an option that it does not know, such as a misspelt `plug`.
+    fn unknown_options(&self) -> Vec<Finding> {
+        let mut found = Vec::new();
+        for switch in self.table.ways.iter().flat_map(|way| &way.switches) {
+            let Some(known) = self.known_options.get(switch.agent.as_str()) else {
+                continue;
+            };
+            for option in switch.options.iter().filter(|it| !known.contains(&it.key)) {
+                let place = format!("{POWER_TAB}:{}:{}", switch.line, option.column);
+                let what = msg!("{}: {} does not know this option", place, switch.agent);
+                found.push(table_finding(Note::new(
+                    what,
+                    did_you_mean(&option.key, known),
+                )));
+            }
+        }
+        found
+    }
+
+    fn switches_of(&self, host: &HostName) -> Vec<Finding> {
+        let mut found = Vec::new();
+        let is_up = self.fleet.has_answered(host);
+        for reading in self
+            .readings
+            .iter()
+            .filter(|it| it.way.host.same_host(host))
+        {
+            if is_up && reading.is_off() {
+                let what = msg!(
+                    "it answers, but {} is off: that is not its switch",
+                    reading.way.to_string()
+                );
+                found.push(Finding::fault(host, CHECK, what));
+                continue;
+            }
+            for (switch, power) in reading.switches() {
+                let switch = switch.to_string();
+                found.push(match power {
+                    Power::On => Finding::ok(host, CHECK, msg!("{}: on", switch)),
+                    Power::Off => Finding::warning(host, CHECK, msg!("{}: off", switch)),
+                    Power::Unknown(why) => {
+                        Finding::warning(host, CHECK, msg!("{}: {}", switch, why))
+                    }
+                });
+            }
+        }
+        if self
+            .table
+            .ways_of(host)
+            .iter()
+            .all(|way| way.needs_power_of_host())
+        {
+            let what = msg!(
+                "its only switch is a BMC, which dies with the host's power; the failover then needs --reason"
+            );
+            found.push(Finding::warning(host, CHECK, what));
+        }
+        if has_separate_outlets(&self.table.ways_of(host)) {
+            let what = msg!(
+                "each of its outlets counts as enough; if it has two power supplies, begin the second line with `+`"
+            );
+            found.push(Finding::warning(host, CHECK, what));
+        }
+        found
+    }
+}

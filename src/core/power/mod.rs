@@ -1,0 +1,192 @@
+//! The power switches of the hosts: a BMC, or the outlet of a PDU. The distribution's fence agents
+//! speak to them, and this program only to the agents.
+//!
+//! A host has one or more *ways* to lose its power. A way is a set of switches that must all be
+//! off, such as the outlets of two power supplies. One way is enough, unless another shows that the
+//! host still has power.
+//!
+//! [`table`] reads them from power-tab.txt, and [`agent`] is the talk with an agent.
+
+pub(crate) mod agent;
+pub(crate) mod table;
+
+use crate::core::message::Message;
+use crate::core::names::{HostName, unique};
+use std::fmt;
+
+pub(crate) const POWER_TAB: &str = "/etc/xen/power-tab.txt";
+
+/// The agents for management controllers, by the beginning of their names.
+const BMC_AGENTS: [&str; 10] = [
+    "fence_alom",
+    "fence_amt",
+    "fence_drac",
+    "fence_idrac",
+    "fence_ilo",
+    "fence_imm",
+    "fence_ipmilan",
+    "fence_redfish",
+    "fence_rsa",
+    "fence_rsb",
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct PowerTable {
+    /// In the order of the file, in which they are tried.
+    pub ways: Vec<Way>,
+}
+
+/// Switches that take a host's power when all of them are off.
+#[derive(Debug)]
+pub(crate) struct Way {
+    pub host: HostName,
+    pub switches: Vec<Switch>,
+}
+
+/// One line of the table.
+#[derive(Debug)]
+pub(crate) struct Switch {
+    pub line: u32,
+    /// The name of the program, such as `fence_ipmilan`.
+    pub agent: String,
+    pub options: Vec<AgentOption>,
+}
+
+/// One `key=value` of a line. Both can be secret: a password with a space looks like two options.
+pub(crate) struct AgentOption {
+    pub column: u32,
+    /// With `_` for `-`. The agents accept both.
+    pub key: String,
+    pub value: String,
+}
+
+/// What a switch has answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Power {
+    On,
+    Off,
+    /// Why there is no answer.
+    Unknown(Message),
+}
+
+/// A way, and the answer of each of its switches.
+pub(crate) struct WayReading<'a> {
+    pub way: &'a Way,
+    pub answers: Vec<Power>,
+}
+
+impl PowerTable {
+    pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&Way> {
+        let ways = self.ways.iter();
+        ways.filter(|way| way.host.same_host(host)).collect()
+    }
+
+    pub(crate) fn hosts(&self) -> Vec<HostName> {
+        unique(self.ways.iter().map(|way| way.host.clone()))
+    }
+}
+
+impl Way {
+    /// Whether the way ends with the host's power supply, as a BMC does.
+    pub(crate) fn needs_power_of_host(&self) -> bool {
+        let is_bmc = |switch: &Switch| BMC_AGENTS.iter().any(|bmc| switch.agent.starts_with(bmc));
+        self.switches.iter().any(is_bmc)
+    }
+}
+
+/// Whether the ways have different outlets, each of which is said to be enough.
+pub(crate) fn has_separate_outlets(ways: &[&Way]) -> bool {
+    let outlets = ways.iter().filter(|way| !way.needs_power_of_host());
+    let single = outlets.filter(|way| way.switches.len() == 1);
+    unique(single.map(|way| (way.switches[0].address(), way.switches[0].plug()))).len() > 1
+}
+
+impl Switch {
+    /// The value of an option that has several names.
+    fn option(&self, names: &[&str]) -> Option<&str> {
+        let mut options = self.options.iter();
+        let option = options.find(|option| names.contains(&option.key.as_str()))?;
+        Some(&option.value)
+    }
+
+    fn address(&self) -> Option<&str> {
+        self.option(&["ip", "ipaddr"])
+    }
+
+    fn plug(&self) -> Option<&str> {
+        self.option(&["plug", "port"])
+    }
+
+    /// Whether both lines would switch the same thing, or the same outlet among others.
+    fn overlaps(&self, other: &Switch) -> bool {
+        let is_equal = |name| self.option(&[name]) == other.option(&[name]);
+        let is_same_device = self.address() == other.address()
+            && (self.address().is_some() || self.agent == other.agent)
+            && ["ipport", "systems_uri", "target"]
+                .into_iter()
+                .all(is_equal);
+        match (self.plug(), other.plug()) {
+            (Some(ours), Some(theirs)) => {
+                let is_shared = |plug: &str| theirs.split(',').any(|their| their == plug);
+                is_same_device && ours.split(',').any(is_shared)
+            }
+            (None, None) => is_same_device && self.address().is_some(),
+            _ => false,
+        }
+    }
+}
+
+impl WayReading<'_> {
+    pub(crate) fn switches(&self) -> impl Iterator<Item = (&Switch, &Power)> {
+        self.way.switches.iter().zip(&self.answers)
+    }
+
+    pub(crate) fn is_off(&self) -> bool {
+        self.answers.iter().all(|power| *power == Power::Off)
+    }
+}
+
+/// Whether a host has power, by all its ways. `None`: no switch tells.
+///
+/// A BMC sees the host itself, so its word comes first. Outlets that are off prove nothing while
+/// another is on: the `+` between two power supplies may have been forgotten.
+pub(crate) fn has_power(readings: &[WayReading<'_>]) -> Option<bool> {
+    let (bmcs, outlets): (Vec<_>, Vec<_>) =
+        readings.iter().partition(|it| it.way.needs_power_of_host());
+    for group in [bmcs, outlets] {
+        if group.iter().any(|it| it.answers.contains(&Power::On)) {
+            return Some(true);
+        }
+        if group.iter().any(|it| it.is_off()) {
+            return Some(false);
+        }
+    }
+    None
+}
+
+impl fmt::Display for Way {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let switches: Vec<String> = self.switches.iter().map(Switch::to_string).collect();
+        f.write_str(&switches.join(" + "))
+    }
+}
+
+impl fmt::Display for Switch {
+    /// Names the switch by what is no secret: `fence_apc_snmp 192.0.2.21 plug 3`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.agent)?;
+        if let Some(address) = self.address() {
+            write!(f, " {address}")?;
+        }
+        if let Some(plug) = self.plug() {
+            write!(f, " plug {plug}")?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for AgentOption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the option in column {}", self.column)
+    }
+}

@@ -1,0 +1,274 @@
+//! `failover ALL --power-off`: switches the dead hosts off, so that a switch's word takes the place
+//! of the operator's.
+//!
+//! The failover that follows is the usual one. It still probes the hosts before each start, which
+//! is what catches a table that names the wrong switch.
+
+use super::run_for_host;
+use super::whole_host::{self, ask};
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::names::{HostName, join};
+use crate::core::power::{Power, Way, WayReading, has_power};
+use crate::fleet::KnownNames;
+use crate::host::context::Context;
+use crate::host::peers::signs_of_life::inspect_host;
+use crate::peer::PeerFault;
+use crate::peer::RemoteHost;
+use crate::system::SleepEnd;
+use crate::{fleet, msg, power};
+use std::slice;
+use std::time::Duration;
+
+/// How long DRBD may take to notice that a host is gone. By default it needs about ten seconds.
+const SILENCE_LIMIT: Duration = Duration::from_secs(120);
+
+/// If its switch was off before, a host that goes on responding has another one. Waiting longer
+/// would only give a failing link the time to look like its death.
+const SILENCE_LIMIT_IF_OFF_ALREADY: Duration = Duration::from_secs(30);
+
+/// How old the last look at a host may be when it is switched off.
+const MAX_AGE_OF_LOOK: Duration = Duration::from_secs(10);
+
+/// A host that is to be switched off.
+struct Victim<'a> {
+    host: &'a HostName,
+    ways: Vec<&'a Way>,
+}
+
+pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
+    let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(args, dead));
+    let all_dead = whole_host::named_dead_hosts(args, dead);
+    let table = power::read_table(context.system).map_err(by_hand)?;
+    let mut victims = Vec::new();
+    for host in &all_dead {
+        let ways = power::ways_of(&table, host).map_err(by_hand)?;
+        victims.push(Victim { host, ways });
+    }
+
+    let fleet = ask_and_refuse_living(context, &all_dead)?;
+    let mut last_look = context.system.clock();
+    // An error in the command must come before the power is cut, not after it.
+    fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |_| true)?;
+    let mut silence_limit = SILENCE_LIMIT;
+    for victim in &victims {
+        let readings = power::read(context.system, &victim.ways);
+        print_risks(context, &fleet, victim.host, &readings);
+        if has_power(&readings) == Some(false) {
+            silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
+        } else {
+            check_domus_could_start(context, args, &fleet, victim.host)?;
+        }
+    }
+    if args.dry_run {
+        return dry_run(context, args, dead, &fleet, &victims);
+    }
+    if !args.yes {
+        let hosts = join(&all_dead, ", ");
+        context.confirm(&msg!(
+            "Switch {} off, and start its domUs elsewhere? [y/N]",
+            hosts
+        ))?;
+    }
+
+    // A host may come back while the operator thinks, or while a silent switch is tried.
+    let mut look_again = || {
+        if context.system.clock() > last_look + MAX_AGE_OF_LOOK {
+            ask_and_refuse_living(context, &all_dead)?;
+            last_look = context.system.clock();
+        }
+        Ok(())
+    };
+    for (position, victim) in victims.iter().enumerate() {
+        let is_off = power::switch_off(context, &victim.ways, &mut look_again);
+        if !is_off.map_err(|failure| match position {
+            0 => failure,
+            _ => power::after_switching(failure, dead),
+        })? {
+            let text = msg!(
+                "No switch confirms that {} is off. No domU was started.",
+                victim.host
+            );
+            return Err(by_hand(failed(text)));
+        }
+    }
+    wait_for_silence(context, &fleet, &all_dead, silence_limit)?;
+    run_for_host(context, &confirmed(args), dead)
+        .map(power::exit_after_switching)
+        .map_err(|failure| power::after_switching(failure, dead))
+}
+
+/// The options of the failover that follows. The one question has covered it.
+fn confirmed(args: &FailoverArgs) -> FailoverArgs {
+    let reason = match args.reason.trim() {
+        "" => "switched off with --power-off",
+        typed => typed,
+    };
+    FailoverArgs {
+        reason: reason.to_string(),
+        yes: true,
+        ..args.clone()
+    }
+}
+
+/// The same failover on the operator's word.
+fn advice_with_reason(args: &FailoverArgs, dead: &HostName) -> Advice {
+    let command = OwnCommand::FailoverAll {
+        host: dead,
+        dead: &args.dead,
+        except: &args.except,
+        fleet: args.fleet,
+        reason: None,
+    };
+    command.as_fix_if(msg!("you have made sure that it is off"))
+}
+
+/// Asks all hosts, and refuses if one of the dead ones answers, or might if it could be asked.
+fn ask_and_refuse_living(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
+    let mut fleet = ask_fleet(context, all_dead)?;
+    // A host to which DRBD is connected here has had no witness yet.
+    let mut unprobed = all_dead.to_vec();
+    unprobed.retain(|host| !fleet.has_answered(host) && !fleet.may_be_dead(host));
+    fleet::ask_witnesses(context.system, &mut fleet, &unprobed);
+    for host in all_dead {
+        fleet::check_host_name(&fleet, host)?;
+        fleet.check_does_not_answer(host)?;
+        if let Some(no_answer) = fleet.no_answer(host).filter(|it| it.may_have_responded()) {
+            check_ping_fails(context, &fleet.here.host, host, no_answer)?;
+        }
+    }
+    fleet.check_is_not_isolated(all_dead)?;
+    Ok(fleet)
+}
+
+/// For a host that has responded with an error. That is a hang only if it fails a ping too, and not
+/// because of the keys.
+fn check_ping_fails(
+    context: Context<'_>,
+    us: &HostName,
+    host: &HostName,
+    no_answer: &NoAnswer,
+) -> CommandResult<()> {
+    let text = match RemoteHost::new(context.system, us, host)
+        .ping()
+        .map_err(|error| error.fault)
+    {
+        Ok(_) => msg!("{} answers, so it is not switched off.", host),
+        Err(PeerFault::Unreachable(why)) if why.is_fault_of_setup() => {
+            msg!(
+                "{} cannot be asked, and may be well. It is not switched off.",
+                host
+            )
+        }
+        Err(_) => return Ok(()),
+    };
+    let cause = Note::new(no_answer.describe(), no_answer.advice.clone());
+    Err(Failure::new(Exit::Refused, text).with_cause(cause))
+}
+
+/// Does not let a script end a domU that may be running and could start nowhere else.
+fn check_domus_could_start(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &Fleet,
+    host: &HostName,
+) -> CommandResult<()> {
+    let resources = fleet.resources_only_good_on(host);
+    if resources.is_empty() {
+        return Ok(());
+    }
+    let text = msg!(
+        "WARNING: no other host has an UpToDate disk of DRBD {}. A domU on it would go down, and may not start elsewhere.",
+        join(resources, ", ")
+    );
+    if args.yes && !args.accept_old_data && !args.dry_run {
+        let advice = Advice::Do(msg!(
+            "Nothing is switched off. To go on, leave out --yes, or add: --accept-old-data"
+        ));
+        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
+    }
+    context.err(text);
+    Ok(())
+}
+
+fn ask_fleet(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
+    let here = ask::inventory_for_failover(context, &inspect_host(context)?)?;
+    Ok(ask::ask_all_about(context, here, all_dead))
+}
+
+/// Says what the operator must know before the question.
+fn print_risks(context: Context<'_>, fleet: &Fleet, host: &HostName, readings: &[WayReading<'_>]) {
+    for (switch, power) in readings.iter().flat_map(WayReading::switches) {
+        if let Power::Unknown(why) = power {
+            context.warn(msg!("Warning: {}: {}", switch.to_string(), why));
+        }
+    }
+    for warning in fleet.unasked_host_warnings(slice::from_ref(host)) {
+        context.err(warning);
+    }
+    if has_power(readings) == Some(false) {
+        context.out(msg!("By its switch, {} is off already.", host));
+    }
+    if let Some(sign) = fleet.sign_of_life(host) {
+        context.err(msg!(
+            "WARNING: {} does not answer, but is not silent either ({}). Its domUs may still be running.",
+            host,
+            sign
+        ));
+    } else if has_power(readings) == Some(true) {
+        context.err(msg!(
+            "WARNING: {} has power. If it is only cut off, its domUs still run.",
+            host
+        ));
+    }
+    context.err(msg!(
+        "Writes made on {} after the link was lost will be lost.",
+        host
+    ));
+}
+
+fn dry_run(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    fleet: &Fleet,
+    victims: &[Victim<'_>],
+) -> CommandResult {
+    for victim in victims {
+        let ways = join(&victim.ways, "; ");
+        context.out(msg!("Would switch {} off: {}", victim.host, ways));
+    }
+    // There is no plan while a host still holds its disks.
+    if victims.iter().all(|victim| fleet.may_be_dead(victim.host)) {
+        return run_for_host(context, &confirmed(args), dead);
+    }
+    context.out(msg!("No changes made (dry run)."));
+    Ok(Exit::Done)
+}
+
+/// Waits until no host shows a sign of life of the dead ones.
+fn wait_for_silence(
+    context: Context<'_>,
+    before: &Fleet,
+    all_dead: &[HostName],
+    limit: Duration,
+) -> CommandResult<()> {
+    let until = context.system.clock() + limit;
+    loop {
+        let fleet = ask_fleet(context, all_dead)
+            .map_err(|failure| power::after_switching(failure, &all_dead[0]))?;
+        power::check_wiring(before, &fleet, all_dead)?;
+        let Some(host) = all_dead.iter().find(|host| !fleet.may_be_dead(host)) else {
+            return Ok(());
+        };
+        if context.system.clock() >= until {
+            return Err(power::wrong_switch(host));
+        }
+        if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+            return Err(failed(msg!("Interrupted. No domU was started.")));
+        }
+    }
+}

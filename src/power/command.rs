@@ -1,0 +1,120 @@
+//! `xen-migrate power HOST [on|off]`: shows or switches the power of a host.
+//!
+//! `off` is for a host that was emptied. A dead one is switched off by `failover --power-off`.
+
+use crate::cli::power::{PowerArgs, PowerOrder};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::Fleet;
+use crate::core::inventory::InventoryScope;
+use crate::core::names::HostName;
+use crate::core::power::agent::Order;
+use crate::core::power::{Power, Way, WayReading, has_power};
+use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::msg;
+use std::slice;
+
+pub(crate) fn run(context: Context<'_>, args: &PowerArgs) -> CommandResult {
+    let table = super::read_table(context.system)?;
+    let ways = super::ways_of(&table, &args.host)?;
+    match args.order {
+        None => show(context, &args.host, &ways),
+        Some(PowerOrder::On) => switch_on(context, &args.host, &ways),
+        Some(PowerOrder::Off) => switch_off(context, args, &ways),
+    }
+}
+
+fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
+    let readings = super::read(context.system, ways);
+    print_switches(context, &readings);
+    match has_power(&readings) {
+        Some(true) => context.out(msg!("{} is on.", host)),
+        Some(false) => context.out(msg!("{} is off.", host)),
+        None => {
+            let text = msg!("It is unknown whether {} has power.", host);
+            return Err(Failure::new(Exit::Unreachable, text));
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn print_switches(context: Context<'_>, readings: &[WayReading<'_>]) {
+    for (switch, power) in readings.iter().flat_map(WayReading::switches) {
+        let switch = switch.to_string();
+        match power {
+            Power::On => context.out(msg!("{}: on", switch)),
+            Power::Off => context.out(msg!("{}: off", switch)),
+            Power::Unknown(why) => context.err(msg!("{}: {}", switch, why)),
+        }
+    }
+}
+
+/// Any way can keep the host off, so all are switched on.
+fn switch_on(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
+    let system = context.system;
+    system.log(&format!("switching {host} on"));
+    // A BMC answers only when the outlets are on.
+    let mut outlets_first = ways.to_vec();
+    outlets_first.sort_by_key(|way| way.needs_power_of_host());
+    for way in outlets_first {
+        if !context.should_stop() {
+            super::give_order(system, way, Order::On);
+        }
+    }
+    let readings = super::read(system, ways);
+    print_switches(context, &readings);
+    let mut answers = readings.iter().flat_map(|reading| &reading.answers);
+    if !answers.all(|power| *power == Power::On) {
+        return Err(failed(msg!(
+            "Not every switch of {} says that it is on. A BMC that has just got its power back may need a minute.",
+            host
+        )));
+    }
+    context.out(msg!("{} is on.", host));
+    Ok(Exit::Done)
+}
+
+fn switch_off(context: Context<'_>, args: &PowerArgs, ways: &[&Way]) -> CommandResult {
+    let host = &args.host;
+    if hostname::host(context.system)?.same_host(host) {
+        let text = msg!("A host cannot switch itself off. Type this on another one.");
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    let before = ask_fleet(context, host)?;
+    if let Err(refusal) = before.check_may_lose_power(host) {
+        // A host that is off cannot show that it is empty.
+        let is_off = || has_power(&super::read(context.system, ways)) == Some(false);
+        if refusal.exit == Exit::Unreachable && is_off() {
+            context.out(msg!("{} is off.", host));
+            return Ok(Exit::Done);
+        }
+        return Err(refusal);
+    }
+    if !args.yes {
+        context.confirm(&msg!(
+            "{} runs no domU. Cut its power, without a shutdown? [y/N]",
+            host
+        ))?;
+        // The operator may have taken long to answer.
+        ask_fleet(context, host)?.check_may_lose_power(host)?;
+    }
+    if !super::switch_off(context, ways, &mut || Ok(()))? {
+        return Err(failed(msg!("No switch confirms that {} is off.", host)));
+    }
+    let after =
+        ask_fleet(context, host).map_err(|failure| super::after_switching(failure, host))?;
+    super::check_wiring(&before, &after, slice::from_ref(host))?;
+    Ok(Exit::Done)
+}
+
+fn ask_fleet(context: Context<'_>, host: &HostName) -> CommandResult<Fleet> {
+    let here = own_inventory::inspect(context, &InventoryScope::default(), None)?;
+    let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
+    Ok(fleet::ask(
+        context.system,
+        here,
+        &request,
+        slice::from_ref(host),
+    ))
+}
