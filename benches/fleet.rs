@@ -287,6 +287,9 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         other_paths: vec![],
     };
     Inventory {
+        accepts_commands: false,
+        notifier: None,
+        remembered: Default::default(),
         marks: Default::default(),
         damaged_marks: Default::default(),
         received_lists: Default::default(),

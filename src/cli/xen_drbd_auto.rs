@@ -168,7 +168,7 @@ pub enum XenDrbdAutoVerb {
     },
     /// The older name of: xen-migrate failover
     #[command(name = "force-start")]
-    ForceStart(FailoverArgs),
+    ForceStart(Box<FailoverArgs>),
     /// Wait in the foreground: what `start` leaves in the background, and what the systemd unit runs
     #[command(hide = true)]
     Daemon {

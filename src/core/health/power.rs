@@ -23,7 +23,7 @@ pub(crate) struct PowerFacts<'a> {
 
 /// The finding for a fault in the table.
 pub(crate) fn table_finding(note: Note) -> Finding {
-    Finding::warning(Subject::File(POWER_TAB.into()), CHECK, note)
+    Finding::warning(Subject::File(POWER_TAB), CHECK, note)
 }
 
 impl PowerFacts<'_> {
