@@ -21,6 +21,7 @@ shows() { grep -qE -e "$2" <<<"${seen[$1]}"; } # host pattern
 replicates() { # resource host host
 	local peer=
 	if has_drbd9; then peer="conn-name:dom0-$3 "; fi
+	shows "$3" "^exists resource name:$1 " || return 1
 	shows "$2" "^exists peer-device name:$1 .*$peer.*replication:Established peer-disk:(UpToDate|Consistent)"
 }
 

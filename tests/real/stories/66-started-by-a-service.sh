@@ -4,7 +4,7 @@ in_a_service() { # a|b command
 	on "$1" "systemd-run --wait --pipe --collect --quiet $2"
 }
 outlives_it_on() { # a|b
-	beats_go_on "$1"
+	counts_on "$1"
 	on "$1" 'cat /proc/"$(xenstore-read "/local/domain/$(xl domid web)/image/device-model-pid")"/cgroup'
 	gives 0 xen-drbd-domu-
 	on "$1" 'for pid in $(pgrep -x xl); do cat "/proc/$pid/cgroup"; done'
