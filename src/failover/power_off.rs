@@ -1,8 +1,7 @@
 //! `failover ALL --power-off`: switches the dead hosts off, so that a switch's word takes the place
 //! of the operator's.
 //!
-//! The failover that follows is the usual one. It still probes the hosts before each start, which
-//! is what catches a table that names the wrong switch.
+//! The failover that follows is the usual one. It still probes the hosts before each start.
 
 use super::run_for_host;
 use super::whole_host::{self, ask};
@@ -16,8 +15,7 @@ use crate::core::power::{Power, Way, WayReading, has_power};
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::peer::PeerFault;
-use crate::peer::RemoteHost;
+use crate::peer::{PeerFault, RemoteHost};
 use crate::system::SleepEnd;
 use crate::{fleet, msg, power};
 use std::slice;

@@ -13,8 +13,7 @@ use crate::core::right_host::{CommandIntent, WayThroughHome};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::{domu_lists, history};
-use crate::peer::PeerError;
-use crate::peer::RemoteHost;
+use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 
 /// Asks the other hosts where the domU is, and tells where to type the command that has named it.

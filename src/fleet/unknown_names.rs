@@ -154,7 +154,9 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
     // With `floating` resources, drbd.conf names no hosts. A peer's name may then be known only
     // because the peer has sent its list of domUs.
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
-    if has_host(&known, host) {
+    // Only a host that is dead too may name it.
+    let remembered = fleet.here.remembered.other_hosts(&fleet.here.host);
+    if has_host(&known, host) || has_host(&remembered, host) {
         return Ok(());
     }
     // drbd.conf may have the name, if only it could be read.

@@ -18,8 +18,7 @@ use crate::core::storage::all_resources_of;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::migration::migrate;
-use crate::migration::placement;
+use crate::migration::{migrate, placement};
 use crate::msg;
 use crate::system::System;
 

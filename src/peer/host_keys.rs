@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use crate::core::names::join;
-use crate::system::Call;
-use crate::system::System;
+use crate::system::{Call, System};
 
 /// The keys of this host's sshd.
 pub(crate) fn own(system: &dyn System) -> Vec<String> {

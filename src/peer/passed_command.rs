@@ -10,11 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Answer, PeerError, RemoteHost, printable, retry};
 use crate::core::names::{DomuName, join};
 use crate::core::protocol::{PassedCommand, RequestKind};
-use crate::system::Console;
-use crate::system::Flow;
-use crate::system::ProgramEvent;
-use crate::system::To;
-use crate::system::progress_bar;
+use crate::system::{Console, Flow, ProgramEvent, To, progress_bar};
 
 /// What a passed command shows. It is translated, and filtered by `-v` and `-q`, where it runs.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,9 +1,7 @@
 //! Repeats requests to peers whose sshd refuses connections for the moment.
 
 use crate::peer::ssh::SshFailure;
-use crate::system::Flow;
-use crate::system::ProgramEvent;
-use crate::system::{Call, CallError, ExitStatus, Output, SleepEnd, System};
+use crate::system::{Call, CallError, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, System};
 use std::time::Duration;
 
 /// The seconds before each new attempt, after sshd has closed the connection at once or was too

@@ -2,11 +2,9 @@
 
 use crate::core::login::sshd::SshdSettings;
 use crate::core::names::HostName;
-use crate::peer::host_keys;
-use crate::peer::printable;
 use crate::peer::ssh::{self, SshFailure};
-use crate::system::Input;
-use crate::system::{Call, Output, System};
+use crate::peer::{host_keys, printable};
+use crate::system::{Call, Input, Output, System};
 use std::time::Duration;
 
 /// Prints root's home directory, and then the settings of sshd for this very connection.

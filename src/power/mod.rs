@@ -124,9 +124,9 @@ pub(crate) fn check_wiring(
     switched: &[HostName],
 ) -> CommandResult<()> {
     for witness in before.witnesses() {
-        if !has_host(switched, witness)
-            && after.no_answer(witness).is_some_and(NoAnswer::is_silence)
-        {
+        let is_gone = !after.has_answered(witness)
+            && after.no_answer(witness).is_none_or(NoAnswer::is_silence);
+        if is_gone && !has_host(switched, witness) {
             let text = msg!(
                 "{} has fallen silent with the switching. {} may name its switch for {}. No domU was started.",
                 witness,

@@ -19,12 +19,7 @@ use crate::host::observe::hostname;
 use crate::messages::Language;
 use crate::msg;
 use crate::peer::passed_command::OutputLine;
-use crate::system::Console;
-use crate::system::LockSignal;
-use crate::system::System;
-use crate::system::To;
-use crate::system::quoted;
-use crate::system::shortened;
+use crate::system::{Console, LockSignal, System, To, quoted, shortened};
 
 /// How many commands can be cancelled at a time. Each holds one of so many locks, because the file
 /// of a lock is never deleted.

@@ -17,12 +17,8 @@ use crate::migration;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
 use crate::peer::ssh::SshFailure;
-use crate::system::Call;
-use crate::system::CallError;
-use crate::system::Output;
-use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
-use crate::system::shortened;
+use crate::system::{Call, CallError, Output, To, shortened};
 
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;

@@ -20,8 +20,7 @@ use crate::core::login::key_lines::{key_line, with_fleet_key};
 use crate::core::message::Message;
 use crate::core::names::{HostName, join, unique};
 use crate::fleet;
-use crate::fleet::FleetRequest;
-use crate::fleet::WithoutKey;
+use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
@@ -30,8 +29,7 @@ use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
 use crate::peer::{addresses, host_keys, ssh};
 use crate::standby;
-use crate::system::System;
-use crate::system::To;
+use crate::system::{System, To};
 
 const MAX_STEP_BYTES: usize = 1024 * 1024;
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::{DependencyFacts, Fleet, HostAnswer};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::Role;
 use crate::core::exit::{Exit, Failure};
 use crate::core::inventory::{ANSWERS_PING, Inventory, Reachability};
 use crate::core::message::Message;
@@ -15,7 +14,8 @@ use crate::msg;
 impl Fleet {
     /// Refuses unless the host has shown that it runs no guest, and no guest elsewhere needs it.
     pub(crate) fn check_may_lose_power(&self, host: &HostName) -> Result<(), Failure> {
-        let Some(there) = self.inventory_of(host) else {
+        let mut inventories = self.inventories().into_iter();
+        let Some(there) = inventories.find(|it| it.host.same_host(host)) else {
             let text = msg!("{} does not answer, so it may run domUs.", host);
             let failover = OwnCommand::FailoverByPower(host).as_fix_if(msg!("{} is dead", host));
             return Err(Failure::new(Exit::Unreachable, text).with_advice(failover));
@@ -133,7 +133,7 @@ impl Fleet {
             for configured in inventory.configured.iter().filter(|it| it.has_host(host)) {
                 let replica = inventory.replica(&configured.resource);
                 if let Some(replica) = replica.filter(|it| it.is_up()) {
-                    let is_good = replica.is_up_to_date() || replica.role == Role::Primary;
+                    let is_good = replica.is_up_to_date();
                     *has_good_disk.entry(&configured.resource).or_default() |= is_good;
                 }
             }

@@ -30,7 +30,9 @@ impl PowerFacts<'_> {
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = self.unknown_options();
         let inventories = self.fleet.inventories();
-        let known = unique(inventories.iter().flat_map(|it| it.known_hosts()));
+        let here = &self.fleet.here;
+        let named = inventories.iter().flat_map(|it| it.known_hosts());
+        let known = unique(named.chain(here.remembered.other_hosts(&here.host)));
         for host in self.table.hosts() {
             if has_host(&known, &host) || self.fleet.has_answered(&host) {
                 found.extend(self.switches_of(&host));

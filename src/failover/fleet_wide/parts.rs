@@ -16,8 +16,7 @@ use crate::host::observe::{hostname, inspect};
 use crate::host::store::history;
 use crate::migration::recover;
 use crate::msg;
-use crate::system::To;
-use crate::system::WorkerEvent;
+use crate::system::{To, WorkerEvent};
 
 /// How many hosts save the declaration at the same time. Each logs in to all others for that, and
 /// sshd turns away more than ten logins at once.

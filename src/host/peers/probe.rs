@@ -13,9 +13,7 @@ use crate::host::observe::inspect;
 use crate::peer::other_addresses::OtherAddressProbes;
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
-use crate::system::CallError;
-use crate::system::Output;
-use crate::system::System;
+use crate::system::{CallError, Output, System};
 
 /// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
 /// it responds to a ping over ssh, or if it responds at another of its addresses.
