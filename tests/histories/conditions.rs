@@ -37,6 +37,8 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "HOST, HOST are all dead"
         | "HOST, HOST, HOST are all dead"
         | "HOST is switched off"
+        | "HOST has stayed off"
+        | "HOST, HOST has stayed off"
         | "HOST is dead and its last writes may be lost" => {
             named.iter().all(|name| !truth::is_on(fleet, name))
         }
@@ -77,6 +79,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "that is wrong"
         | "the disk is in order"
         | "HOST is gone"
+        | "all hosts may trust each other"
         | "it no longer exists"
         | "it should be called it"
         | "a restart is acceptable"

@@ -182,6 +182,9 @@ fn die_and_boot(game: &mut Game<'_>, dying: &'static str, dice: &mut Dice) -> Ve
         "judged: all is green, and a host {} guests dies",
         if has_guests { "with" } else { "without" }
     ));
+    let has_visitor_without_autostart = guests(game)
+        .iter()
+        .any(|(domu, place)| *place == survivor && !service::starts_at_boot(game, domu, place));
     play::power_cycle(game, &[survivor])?;
     for time in ["30s", "7m"] {
         if !domus.iter().all(|domu| is_working(game, domu)) {
@@ -189,9 +192,10 @@ fn die_and_boot(game: &mut Game<'_>, dying: &'static str, dice: &mut Dice) -> Ve
         }
     }
     let mut statuses = Vec::new();
-    if !domus
-        .iter()
-        .all(|domu| needs_no_operator(game, domu, survivor))
+    if has_visitor_without_autostart
+        || !domus
+            .iter()
+            .all(|domu| needs_no_operator(game, domu, survivor))
     {
         statuses = follow_advice(game, &domus, dying)?;
     }
