@@ -154,9 +154,7 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
     // With `floating` resources, drbd.conf names no hosts. A peer's name may then be known only
     // because the peer has sent its list of domUs.
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
-    // Only a host that is dead too may name it.
-    let remembered = fleet.here.remembered.other_hosts(&fleet.here.host);
-    if has_host(&known, host) || has_host(&remembered, host) {
+    if has_host(&known, host) {
         return Ok(());
     }
     // drbd.conf may have the name, if only it could be read.
@@ -168,6 +166,10 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
             host,
             why
         )));
+    }
+    // Only a host that is dead too may name it.
+    if has_host(&here.remembered.other_hosts(&here.host), host) {
+        return Ok(());
     }
     let text = match most_similar(host.as_str(), &known) {
         Some(similar) => msg!("host '{}' not found. Did you mean {}?", host, similar),
