@@ -38,11 +38,12 @@ impl Fleet {
             return refusal(text, OwnCommand::MigrateAll.as_fix().on(host));
         }
 
+        let seen_there = self.seen_from(there);
         let facts = DependencyFacts {
             replicas: &there.replicas,
             configured: &there.configured,
             planned_uses: &[],
-            fleet: Some(&self.seen_from(there)),
+            fleet: Some(&seen_there),
         };
         let mut dependents = facts.dependents();
         dependents.retain(|dependent| dependent.keeps_host_up());
