@@ -289,6 +289,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     Inventory {
         accepts_commands: false,
         notifier: None,
+        cluster: None,
         remembered: Default::default(),
         marks: Default::default(),
         damaged_marks: Default::default(),

@@ -10,11 +10,14 @@ use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::GlobalOptions;
 use crate::cli::drbd_handler::DrbdHandlerCli;
+use crate::cli::resource_agent::FenceAgentCli;
+use crate::cli::resource_agent::HostsAgentCli;
 use crate::cli::resource_agent::ResourceAgentCli;
 use crate::cli::send_stream::{self, SendStreamCli};
 use crate::cli::verb_groups;
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::cluster::config::FENCE_AGENT;
 use crate::core::file_error::printable;
 use crate::messages::{Language, help, overview, usage};
 use crate::msg;
@@ -35,6 +38,8 @@ pub(super) enum Applet {
     XenMigrate(XenMigrateCli),
     XenDrbdAuto(XenDrbdAutoCli),
     ResourceAgent(ResourceAgentCli),
+    HostsAgent(HostsAgentCli),
+    FenceAgent(FenceAgentCli),
     DrbdHandler(DrbdHandlerCli),
     BlockDrbd(BlockDrbdCli),
     SendStream(SendStreamCli),
@@ -54,7 +59,7 @@ pub(super) struct AppletEntry {
 
 /// All applets. The first three are commands, which `symlinks.sh` links in `bin`. The others are
 /// run by Xen and by Pacemaker.
-pub(super) const APPLETS: [AppletEntry; 5] = [
+pub(super) const APPLETS: [AppletEntry; 7] = [
     AppletEntry {
         name: "xen-migrate",
         about: "migrate a domU to its peer, and bring it back",
@@ -83,6 +88,16 @@ pub(super) const APPLETS: [AppletEntry; 5] = [
         name: "domu",
         about: "run domUs under Pacemaker (resource agent)",
         read: |name, args, language| parse(name, args, language).map(Applet::ResourceAgent),
+    },
+    AppletEntry {
+        name: "hosts",
+        about: "fail over fenced hosts (resource agent)",
+        read: |name, args, language| parse(name, args, language).map(Applet::HostsAgent),
+    },
+    AppletEntry {
+        name: FENCE_AGENT,
+        about: "switch hosts off for Pacemaker (fence agent)",
+        read: |name, args, language| parse(name, args, language).map(Applet::FenceAgent),
     },
 ];
 
@@ -136,6 +151,8 @@ impl Applet {
             Applet::XenMigrate(cli) => &cli.everywhere,
             Applet::XenDrbdAuto(cli) => &cli.everywhere,
             Applet::ResourceAgent(cli) => &cli.everywhere,
+            Applet::HostsAgent(cli) => &cli.everywhere,
+            Applet::FenceAgent(cli) => &cli.everywhere,
             Applet::DrbdHandler(cli) => &cli.everywhere,
             Applet::BlockDrbd(cli) => &cli.everywhere,
             Applet::SendStream(cli) => &cli.everywhere,
@@ -152,7 +169,11 @@ impl Applet {
     pub(super) fn has_human_reader(&self) -> bool {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
-            Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::SendStream(_) => false,
+            Applet::ResourceAgent(_)
+            | Applet::HostsAgent(_)
+            | Applet::FenceAgent(_)
+            | Applet::DrbdHandler(_)
+            | Applet::SendStream(_) => false,
             // Its error is for the person who has run `xl create`.
             Applet::BlockDrbd(_) => true,
             // The daemon writes to the log. Only programs use `Keep`, `Bound` and `InitInfo`.

@@ -36,6 +36,9 @@ const NEW_ENTRY_OPTIONS: &str = "--live";
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = inspect_host(context)?;
+    if let Some(why) = host_state.drbd.conf_read_error() {
+        return Err(failed(Message::plain(why)));
+    }
     let mut domus = candidate_domus(context, &host_state);
     let (all_domus, asker) = (InventoryScope::default(), None);
     let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;

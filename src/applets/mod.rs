@@ -24,6 +24,7 @@ pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, find_applet};
+use crate::core::cluster::config::FENCE_AGENT;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::hotplug;
@@ -210,6 +211,11 @@ fn run_applet(
         Applet::SendStream(cli) => ("xen-drbd", Ok(send_stream::run(context, cli))),
         Applet::BlockDrbd(cli) => ("block-drbd", hotplug::run(context, &cli.verb)),
         Applet::ResourceAgent(cli) => ("domu", Ok(pacemaker::run(context, &cli.action))),
+        Applet::HostsAgent(cli) => ("hosts", Ok(pacemaker::hosts::run(context, &cli.action))),
+        Applet::FenceAgent(cli) => (
+            FENCE_AGENT,
+            Ok(pacemaker::fence_agent::run(context, cli.action.as_deref())),
+        ),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
     };
     result.unwrap_or_else(|failure| {

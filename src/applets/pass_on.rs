@@ -128,7 +128,7 @@ fn split_by_host(
     for name in &named.domus {
         let domu = fleet.domu(name);
         let host = verb
-            .right_host(&domu)
+            .right_host(&domu, named.to.as_ref())
             .filter(|host| foreign.contains(name) && fleet.accepts_commands(host))
             .map(|host| fleet.contact_name_of(host).clone());
         // `start db web` means that order. Other commands plan the domUs of one host together.

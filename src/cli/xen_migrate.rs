@@ -124,6 +124,9 @@ pub struct FailoverArgs {
     /// Do not log in to this host: it has just denied the key, and sshd punishes more attempts
     #[arg(long, hide = true, value_name = "HOST", value_parser = host)]
     pub denied_by: Vec<HostName>,
+    /// Start only what the cluster proves to be safe
+    #[arg(long, hide = true, conflicts_with_all = ["accept_old_data", "power_off"])]
+    pub unattended: bool,
     #[command(flatten)]
     pub part: FailoverPart,
     #[command(flatten)]
@@ -384,6 +387,7 @@ The key for a single HOST allows only what a migration needs.
 Examples:
   xen-migrate setup ALL
   xen-migrate setup ALL --install
+  xen-migrate setup ALL --cluster
   xen-migrate setup dom0-beta --install
   xen-migrate setup dom0-delta --renamed-from dom0-alpha";
 
@@ -395,6 +399,15 @@ pub struct SetupArgs {
     /// Put the line into authorized_keys on the peer, over root's own ssh
     #[arg(long)]
     pub install: bool,
+    /// With ALL: also a Pacemaker cluster, for failover without a person
+    #[arg(long)]
+    pub cluster: bool,
+    /// With --cluster: a host that is lost resets itself (sbd; three hosts or more)
+    #[arg(long, requires = "cluster", hide_short_help = true)]
+    pub watchdog: bool,
+    /// With ALL: remove that cluster
+    #[arg(long, conflicts_with = "cluster", hide_short_help = true)]
+    pub no_cluster: bool,
     /// The addresses that the peer sees us come from, with commas between them (default: one for each route to it)
     #[arg(long, value_name = "ADDRESS", value_parser = addresses)]
     pub from: Option<String>,

@@ -15,6 +15,9 @@ pub(crate) enum OwnCommand<'a> {
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
     SetupAll,
+    SetupCluster,
+    /// The same without `--install`.
+    ProposeCluster,
     /// `init` without `--write`.
     ProposeEntries,
     InitWrite,
@@ -79,6 +82,7 @@ pub(crate) enum OwnCommand<'a> {
     /// The whole failover of a dead host that has a switch.
     FailoverByPower(&'a HostName),
     NotDead(&'a HostName),
+    Power(&'a HostName),
     PowerOn(&'a HostName),
 
     /// A command line as a person has typed it.
@@ -127,6 +131,9 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
             OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
+            OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
+            OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),
+            OwnCommand::Power(host) => write!(f, "xen-migrate power {host}"),
             OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
             OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),
             OwnCommand::MigrateAll => write!(f, "xen-migrate migrate ALL"),

@@ -31,6 +31,8 @@ pub(crate) enum Subject {
     DomainOrResource(String),
     /// Resources that belong to no single domU.
     Drbd,
+    /// The cluster of `setup ALL --cluster`.
+    Cluster,
     /// The evacuation at this host's shutdown.
     Shutdown,
     /// A file, by the word that `check --json` has for it, such as `settings`. The diagnostic's
@@ -106,6 +108,7 @@ impl fmt::Display for Subject {
             Subject::Return(domu, from) => write!(f, "{domu} <- {from}"),
             Subject::DomainOrResource(name) | Subject::PlaceInFile(name) => f.write_str(name),
             Subject::Drbd => f.write_str("DRBD"),
+            Subject::Cluster => f.write_str("cluster"),
             Subject::Shutdown => f.write_str("shutdown"),
             Subject::File(word) => f.write_str(word),
             Subject::Program => f.write_str("xen-migrate"),

@@ -6,6 +6,7 @@
 //! [`ListTransfer`], and the standby answers with a [`ListReceipt`]. Below, "the host" is the one
 //! that the list describes, and the *boot folder* has the configs that `xen-drbd-auto` starts.
 
+use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::notes::StopMark;
@@ -55,6 +56,10 @@ pub struct ListedDomu {
     /// The domU's volumes on the shared resources among `resources_in_use`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes_in_use: Vec<SharedVolume>,
+    /// What those two had when the domU left the host. Until another list has its disks, nothing
+    /// else shows whose they are. Releases before 0.5.0 do not tell.
+    #[serde(skip_serializing_if = "UsedDisks::is_empty")]
+    pub used_before_leaving: UsedDisks,
     /// The last `stop` or `start` that the host knows of.
     pub mark: Option<StopMark>,
     /// The domU only visits the host, which lists it for the disks in use.
@@ -200,19 +205,6 @@ impl DomuList {
         matches.next().is_none().then_some(name)
     }
 
-    /// The other domU that has last run on `disk`, if `domu` has not. A config that was cloned with
-    /// its disk must not take that from the guest whose it is, which is often stopped for cloning.
-    pub(crate) fn other_owner_of(&self, disk: &ResourceName, domu: &DomuName) -> Option<&DomuName> {
-        let has_used = |listed: &ListedDomu| listed.resources_in_use.contains(disk);
-        if self.current_record(domu).is_some_and(has_used) {
-            return None;
-        }
-        let mut records = self.current_records();
-        let (owner, _) =
-            records.find(|(_, listed)| has_used(listed) && listed.resources.contains(disk))?;
-        Some(owner)
-    }
-
     /// Whether the host of this list is the domU's home.
     pub(crate) fn has_entry(&self, domu: &DomuName) -> bool {
         self.current_record(domu)
@@ -220,7 +212,48 @@ impl DomuList {
     }
 }
 
+/// The other domUs that have last run on `disks`, each with its record. There are none if `domu` has
+/// run on them itself. A config that was cloned with its disk must not take that from the guest
+/// whose it is, which is often stopped for cloning.
+pub(crate) fn other_owners_of<'a>(
+    lists: impl Iterator<Item = &'a DomuList>,
+    disks: &UsedDisks,
+    domu: &DomuName,
+) -> Vec<(&'a DomuName, &'a ListedDomu)> {
+    let mut users: Vec<_> = lists.flat_map(DomuList::current_records).collect();
+    let has_entry = users
+        .iter()
+        .any(|(user, record)| *user == domu && record.is_from_home());
+    users.retain(|(_, record)| disks.is_part_of(&record.last_used_disks()));
+    if users.iter().any(|(user, _)| *user == domu) {
+        return Vec::new();
+    }
+    // A rescue system has neither an entry nor a place in the boot, and only borrows the disk.
+    users.retain(|(_, record)| {
+        !has_entry || record.is_from_home() || record.starts_at_boot || record.is_visitor
+    });
+    // A disk that was only attached by hand is not the domU's.
+    users.retain(|(_, record)| {
+        disks
+            .resources
+            .iter()
+            .all(|name| record.resources.contains(name))
+    });
+    users
+}
+
 impl ListedDomu {
+    /// The disks of the domU's last run on the host, even if it has left since.
+    pub(crate) fn last_used_disks(&self) -> UsedDisks {
+        if self.resources_in_use.is_empty() {
+            return self.used_before_leaving.clone();
+        }
+        UsedDisks {
+            resources: self.resources_in_use.iter().cloned().collect(),
+            volumes: self.volumes_in_use.clone(),
+        }
+    }
+
     /// Whether the host of this record is the domU's home. Only the home lists a table entry.
     pub(crate) fn is_from_home(&self) -> bool {
         self.entry.is_some()

@@ -106,8 +106,12 @@ pub(crate) enum PeerInCluster {
     Online,
     /// The peer is about to be fenced, or is joining.
     Unclear,
-    /// The peer was fenced, or has left the cluster cleanly.
+    /// No domU runs on the peer: it was fenced, or a cluster that runs the domUs has stopped them.
     Down,
+    /// In a cluster that only watches hosts: the peer is lost, and not fenced yet.
+    AwaitsFence,
+    /// In such a cluster: the peer is no member now. It may run domUs, and is not going to be fenced.
+    Left,
 }
 
 /// What the handler knows when DRBD has lost a peer.
@@ -210,8 +214,15 @@ fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
         // Writes that are not suspended go on with any answer.
         ClusterView::NoCluster => Answer(Unknown),
         // Without a quorum here, the other hosts may start the domU. So this one never goes on.
-        ClusterView::Unknown if lost.waited >= LONGEST_WAIT => Answer(Unknown),
-        ClusterView::Unknown => Wait,
+        // Each of a pair has a quorum alone, so a peer that awaits its fence may yet win. It would
+        // then start the domU without having seen a note.
+        ClusterView::Unknown | ClusterView::Quorum(PeerInCluster::AwaitsFence) => {
+            if lost.waited < LONGEST_WAIT {
+                Wait
+            } else {
+                Answer(Unknown)
+            }
+        }
         ClusterView::Quorum(PeerInCluster::Down) => next_step_if_peer_is_down(lost),
         ClusterView::Quorum(peer) => next_step_if_peer_may_be_up(lost, peer),
     }
@@ -234,11 +245,11 @@ fn next_step_if_peer_may_be_up(lost: &LostPeer, peer: PeerInCluster) -> FenceSte
     if lost.waited >= NOTE_DEADLINE {
         return FenceStep::Answer(FenceExit::Unknown);
     }
-    let wait_before_note = if peer == PeerInCluster::Online {
-        TIME_TO_NOTICE
-    } else {
+    let wait_before_note = match peer {
+        PeerInCluster::Left => Duration::ZERO,
+        PeerInCluster::Online => TIME_TO_NOTICE,
         // An `Unclear` peer may be about to be fenced.
-        LONGEST_WAIT
+        _ => LONGEST_WAIT,
     };
     if lost.waited < wait_before_note {
         return FenceStep::Wait;
@@ -273,6 +284,8 @@ mod tests {
             ClusterView::Quorum(PeerInCluster::Online),
             ClusterView::Quorum(PeerInCluster::Unclear),
             ClusterView::Quorum(PeerInCluster::Down),
+            ClusterView::Quorum(PeerInCluster::AwaitsFence),
+            ClusterView::Quorum(PeerInCluster::Left),
         ];
         let mut all = vec![];
         for flags in 0..16 {
@@ -343,6 +356,18 @@ mod tests {
                 }
                 FenceStep::Answer(FenceExit::Unknown) => {}
             }
+        }
+    }
+
+    #[test]
+    fn nothing_is_written_while_a_silent_peer_awaits_its_fence() {
+        let awaits = ClusterView::Quorum(PeerInCluster::AwaitsFence);
+        for lost in all()
+            .iter()
+            .filter(|lost| lost.cluster == awaits && lost.peer_data.is_none())
+        {
+            let harmless = [FenceStep::Wait, FenceStep::Answer(FenceExit::Unknown)];
+            assert!(harmless.contains(&next_step(lost)), "{lost:?}");
         }
     }
 

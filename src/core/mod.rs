@@ -134,6 +134,7 @@ pub mod asked;
 pub mod autostart;
 pub mod batch;
 pub mod check;
+pub mod cluster;
 pub(crate) mod command;
 pub(crate) mod contact;
 pub(crate) mod cpu;

@@ -276,6 +276,14 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
     )
 }
 
+/// Lets the writes of a Primary go on that wait for a `fence-peer` handler.
+pub(crate) fn resume_io(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<(), DrbdCommandError> {
+    run_drbdadm(system, &["resume-io", resource.as_str()], CHANGE_TIMEOUT)
+}
+
 /// Marks the disk here as Outdated: it cannot become Primary before a resync. DRBD refuses this on
 /// a Primary and while connected.
 pub fn outdate(

@@ -7,7 +7,9 @@
 //! An *uncovered* one is only named to the operator, and its domU goes on waiting for the host.
 
 use super::abandoned;
+use super::cluster_checks::{self, ClusterVerdict};
 use crate::core::advice::Advice;
+use crate::core::cluster::unattended::DisksWithoutPeers;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::DrbdVersion;
@@ -18,6 +20,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
@@ -50,7 +53,7 @@ pub(super) fn save_declaration(
 ) -> Exit {
     let system = context.system;
     for domu in &declaration.domus_left_down {
-        if let Err(failure) = begin_data_generations(context, us, domu, &declaration.hosts) {
+        if let Err(failure) = begin_data_generations(context, us, domu, declaration) {
             context.warn(msg!("Warning: {}: {}", domu, failure.text()));
         }
     }
@@ -224,9 +227,9 @@ fn begin_data_generations(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,
-    hosts: &[HostName],
+    declaration: &Declaration,
 ) -> CommandResult<()> {
-    let system = context.system;
+    let (system, hosts) = (context.system, &declaration.hosts);
     let purpose = format!("xen-migrate failover {domu}");
     let _session = Session::start(context, us, domu, &purpose)?;
     let mut starter = Starter::begin(context, &purpose)?;
@@ -256,6 +259,18 @@ fn begin_data_generations(
         .all(|name| is_up_to_date_with_only_dead_absent(drbd, name, hosts))
     {
         return Err(failed(msg!("DRBD has changed meanwhile")));
+    }
+    // A later start would take the disks for the newest, without a word.
+    let without_peers = DisksWithoutPeers {
+        dead_hosts: hosts,
+        resources: disks,
+        has_shared_resource: false,
+        unprotected_here: cluster_status::unprotected_in_file(drbd),
+    };
+    if let ClusterVerdict::OldData(why) | ClusterVerdict::NeedsPerson(why) =
+        cluster_checks::ask(system, us, &without_peers, declaration.is_unattended)
+    {
+        return Err(failed(why));
     }
     let claim = starter.claim(check);
     if let Ok(claim) = &claim {

@@ -1,9 +1,11 @@
 //! Gathers the facts for the failover of one domU, from this host and the others, and has
 //! [`crate::core::failover`] decide on them. The result is a [`CheckedFailover`].
 
+use super::cluster_checks;
 use super::silence;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
+use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::{Domu, Fleet, HostAnswer};
 use crate::core::inventory::InventoryScope;
@@ -85,7 +87,13 @@ pub(super) fn check_failover<'a>(
     let boot_state = autostart_files::boot_state(system, context.console);
     let gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let (plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, args)?;
+    let (mut plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, args)?;
+    let warning =
+        cluster_checks::check_start(system, args, &gate.host_state.drbd, &snapshot, &plan)
+            .map_err(|note| {
+                FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &args.dead)
+            })?;
+    plan.warnings.extend(warning);
     Ok(CheckedFailover {
         gate,
         snapshot,
@@ -104,7 +112,7 @@ pub(super) fn local_facts(
     // A disk that is only Consistent still has the newest data if it is ahead of all absent hosts,
     // and those are declared dead. Pacemaker has its own rules for absent hosts, and ignores that.
     let mut consistent_but_newest_disks = Vec::new();
-    if !gate.wanted.cause.is_for_cluster() {
+    if !gate.wanted.cause.is_for_cluster() && !args.unattended {
         for name in &disks {
             if gate.host_state.drbd.is_consistent_but_newest(system, name) {
                 consistent_but_newest_disks.push(name.clone());

@@ -7,6 +7,7 @@
 
 mod abandoned;
 mod by_lists;
+mod cluster_checks;
 mod declare;
 mod facts;
 mod fleet_wide;
@@ -181,6 +182,7 @@ pub(crate) fn start_after_fencing(
         denied_by: vec![],
         fleet: false,
         power_off: false,
+        unattended: false,
         part: FailoverPart::default(),
         verbosity: console.verbosity,
     };

@@ -19,6 +19,7 @@ use crate::core::xen::Domain;
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::outlived_disks;
+use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{domu_lock, maintenance};
@@ -136,6 +137,27 @@ impl<'a> WantedStart<'a> {
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
         if self.cause.is_failover() && !placement.is_taken_over() {
             doubts.extend(self.other_volume_doubt(system, host_state));
+        }
+        // `failover ALL` starts what a boot would, so it must not start a clone either.
+        if self.cause == StartCause::FailoverAll {
+            let why = host_state.why_disks_are_foreign(
+                system,
+                domu,
+                &self.planned.path,
+                &self.planned.disks,
+            );
+            doubts.extend(why.map(DiskDoubt::DiskOfOther));
+        }
+        // The other causes come after a talk with the peers, or from the cluster itself.
+        if is_down_here
+            && matches!(
+                self.cause,
+                StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator
+            )
+        {
+            let resources = own_resources_of(&self.planned.disks);
+            let peer = before_joining::peer_that_cannot_be_told(system, host_state, &resources);
+            doubts.extend(peer.map(DiskDoubt::FenceMayStand));
         }
         // Of the doubts, this saves only those about old data.
         disk_doubts::save_old_data_notes(system, domu, &doubts);

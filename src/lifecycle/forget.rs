@@ -93,7 +93,9 @@ fn forget_everywhere(
             exit = Exit::PartlyFailed;
         }
     }
-    if let Err(why) = forget_here(system, here) {
+    if let Err(why) =
+        forget_here(system, here).and_then(|()| keep_stop_for_dead_hosts(system, here, args))
+    {
         return recording.end_with(Err(failed(why)));
     }
     recording.end(exit);
@@ -101,6 +103,22 @@ fn forget_everywhere(
         context.out(msg!("{} is forgotten.", domu));
     }
     Ok(exit)
+}
+
+/// A host that was called dead may return with its config, and learns of the `stop` from this mark.
+fn keep_stop_for_dead_hosts(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    args: &ForgetArgs,
+) -> Result<(), Message> {
+    if args.dead.is_empty() || !here.is_kept_off() {
+        return Ok(());
+    }
+    let notes = DomuNotes {
+        mark: here.mark().cloned(),
+        ..DomuNotes::default()
+    };
+    domu_notes::replace_all(system, &here.domu, notes)
 }
 
 /// Asks the host of this snapshot to forget the domU. If it does not, prints why, and returns the

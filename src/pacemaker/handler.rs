@@ -14,10 +14,11 @@ use crate::core::exit::{CommandResult, failed};
 use crate::core::fencing::{FenceExit, FenceStep, LostPeer, next_step};
 use crate::core::names::{HostName, ResourceName};
 use crate::host::context::{Context, Environment};
+use crate::host::observe::cluster_status;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::msg;
-use crate::pacemaker::{cluster, old_data};
+use crate::pacemaker::old_data;
 use crate::peer::RemoteHost;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
@@ -137,9 +138,8 @@ fn inspect_and_outdate_peer(
         system.log(&format!("{resource}: {}", why.reason()));
     }
     let is_noted_outdated = || {
-        let notes = old_data::read_notes(system);
-        match notes {
-            Ok(notes) => old_data::find_note(&notes, us, resource).is_some(),
+        match cluster_status::attributes(system) {
+            Ok(attributes) => attributes.why_old(us, resource).is_some(),
             // If the notes cannot be read, any data may be outdated.
             Err(_) => true,
         }
@@ -151,7 +151,7 @@ fn inspect_and_outdate_peer(
         // Only with `fencing resource-and-stonith` does DRBD suspend writes until it has an answer.
         is_suspended: file.options.fencing == Fencing::Stonith,
         peer_data: peer_data.ok(),
-        cluster: cluster::view_of_host(system, &peer),
+        cluster: cluster_status::view_of_host(system, &peer),
         // Notes do not count for a Primary: its data has been chosen since they were written.
         is_noted_outdated_here: !is_primary && is_noted_outdated(),
         waited: now.saturating_sub(began_at),

@@ -12,12 +12,13 @@ use crate::core::names::DomuName;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lock;
 use crate::migration::{recover, send};
 use crate::msg;
-use crate::pacemaker::{AgentParameters, cluster, monitor, read_state_entry, remove_state_entry};
+use crate::pacemaker::{AgentParameters, monitor, read_state_entry, remove_state_entry};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
@@ -138,8 +139,10 @@ pub(super) fn recover_in_background(context: Context<'_>, domu: &DomuName) {
         return;
     };
     let is_busy = || system.lock_holder(&domu_lock::lock_name(domu)).is_some();
-    let is_back =
-        || cluster::view_of_host(system, &entry.host) == ClusterView::Quorum(PeerInCluster::Online);
+    let is_back = || {
+        cluster_status::view_of_host(system, &entry.host)
+            == ClusterView::Quorum(PeerInCluster::Online)
+    };
     if !entry.is_unfinished() || is_busy() || !is_back() {
         return;
     }

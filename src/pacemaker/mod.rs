@@ -6,11 +6,15 @@
 //!
 //! Pacemaker passes the action as an argument and its parameters in `OCF_…` variables. This file
 //! reads them, calls the module for the action, and turns the result into an OCF exit code.
-//! It also has the two functions with which those modules use the state file. [`handler`] is not
-//! part of the agent: DRBD runs it.
+//! It also has the two functions with which those modules use the state file.
+//!
+//! [`handler`] is not part of the agent: DRBD runs it. [`hosts`] and [`fence_agent`] are the agents
+//! of the cluster that `setup ALL --cluster` makes.
 
-mod cluster;
+pub(crate) mod after_fence;
+pub(crate) mod fence_agent;
 pub(crate) mod handler;
+pub(crate) mod hosts;
 mod migrate;
 mod monitor;
 mod old_data;

@@ -1,75 +1,20 @@
-//! Reads and writes the notes in the cluster's configuration which say that a host has old data of
-//! a DRBD resource. The handler `fence-peer` writes them, and they keep that host from starting a
-//! domU on this data.
+//! Writes and removes the notes in the cluster's configuration which say that a host has old data
+//! of a DRBD resource. They keep that host from starting a domU on this data.
 //!
-//! DRBD records this only on the Primary that continued alone. If that host dies, the old disk is
-//! still shown as UpToDate. A note is a node attribute of the host with the old data. It is removed
-//! when DRBD shows that the data is up to date again.
+//! A note is a node attribute of the host with the old data. It is removed when DRBD shows that the
+//! data is up to date again.
 
-use crate::core::drbd::Replica;
+use crate::core::cluster::attributes::{NodeAttribute, NodeAttributes, old_data_name};
+use crate::core::cluster::status::ClusterStatus;
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::status_file::Moment;
+use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::drbd_state;
-use crate::msg;
-use crate::pacemaker::cluster;
-use crate::system::{Call, Output, System};
-use std::time::Duration;
-
-/// The beginning of the attribute's name. The name of the resource follows.
-const PREFIX: &str = "xen-drbd-old-data-";
-
-/// The time limit for each call of a Pacemaker tool. It is short, because DRBD waits for its
-/// handlers.
-const LIMIT: Duration = Duration::from_secs(10);
-
-/// The note that one host has old data of a resource.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct OldDataNote {
-    /// The host that has the old data.
-    pub host: HostName,
-    pub resource: ResourceName,
-    /// The XML id of the attribute.
-    id: String,
-    /// The host that wrote the note, and the time.
-    pub author_and_time: String,
-}
-
-/// Reads all notes. After an error, the caller must assume that any data is old.
-pub(super) fn read_notes(system: &dyn System) -> Result<Vec<OldDataNote>, Message> {
-    let text = run(system, "cibadmin", &["--query", "--scope", "nodes"])?.stdout;
-    parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
-}
-
-/// Finds the notes in the XML of the cluster's nodes. Each is an `<nvpair>` inside the `<node>`
-/// whose `uname` is the host.
-fn parse(text: &str) -> Option<Vec<OldDataNote>> {
-    let document = roxmltree::Document::parse(text).ok()?;
-    let pairs = document.descendants();
-    let pairs = pairs.filter(|node| node.has_tag_name("nvpair"));
-    let notes = pairs.filter_map(|pair| {
-        let resource = pair.attribute("name")?.strip_prefix(PREFIX)?;
-        let host = pair.ancestors().find_map(|node| node.attribute("uname"));
-        Some(OldDataNote {
-            host: host?.parse().ok()?,
-            resource: resource.parse().ok()?,
-            id: pair.attribute("id")?.to_string(),
-            author_and_time: pair.attribute("value")?.to_string(),
-        })
-    });
-    Some(notes.collect())
-}
-
-/// The note that `host` has old data of this resource, if there is one.
-pub(super) fn find_note<'a>(
-    notes: &'a [OldDataNote],
-    host: &HostName,
-    resource: &ResourceName,
-) -> Option<&'a OldDataNote> {
-    let mut notes = notes.iter();
-    notes.find(|note| note.host.same_host(host) && note.resource == *resource)
-}
+use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::system::System;
 
 /// Writes the note that `host` has old data, because this host continues without it.
 pub(super) fn write_note(
@@ -78,24 +23,54 @@ pub(super) fn write_note(
     host: &HostName,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    let name = format!("{PREFIX}{resource}");
     let author_and_time = format!("{us} {}", Moment::from(system.now()));
-    let node = cluster::node_name(system, host).unwrap_or_else(|| host.clone());
-    let words = [
-        "--node",
-        node.as_str(),
-        "--name",
-        &name,
-        "--update",
-        &author_and_time,
-    ];
-    run(system, "crm_attribute", &words).map(drop)
+    let status = cluster_status::status(system).unwrap_or_default();
+    let node = status.node(host).map_or(host, |node| &node.name);
+    set_attribute(system, node, &old_data_name(resource), &author_and_time)
+}
+
+/// `node` is the name that the cluster has for the host.
+pub(super) fn set_attribute(
+    system: &dyn System,
+    node: &HostName,
+    name: &str,
+    value: &str,
+) -> Result<(), Message> {
+    let words = ["--node", node.as_str(), "--name", name, "--update", value];
+    run_tool(system, "crm_attribute", &words).map(drop)
+}
+
+/// Writes the notes that no handler has written, as when the operator has resumed the writes.
+pub(super) fn note_peers_left_behind(
+    system: &dyn System,
+    us: &HostName,
+    drbd: &DrbdState,
+    status: &ClusterStatus,
+    attributes: &NodeAttributes,
+) -> Result<(), Message> {
+    let is_writing =
+        |replica: &&Replica| replica.role == Role::Primary && replica.suspended.is_empty();
+    for resource in drbd
+        .replicas
+        .iter()
+        .filter(is_writing)
+        .map(|replica| &replica.resource)
+    {
+        for link in drbd.absent_links(resource) {
+            if let Some(node) = link.host().and_then(|host| status.node(host))
+                && attributes.why_old(&node.name, resource).is_none()
+            {
+                write_note(system, us, &node.name, resource)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Removes the notes about data that is up to date again.
 pub(super) fn remove_obsolete_notes(system: &dyn System) -> Result<(), Message> {
     remove_disproved(system, || {
-        let observed = hostname::host(system).map(|us| drbd_state(system, &us).replicas);
+        let observed = hostname::host(system).map(|us| drbd_state(system, &us));
         observed.unwrap_or_default()
     })
 }
@@ -104,34 +79,47 @@ pub(super) fn remove_obsolete_notes(system: &dyn System) -> Result<(), Message> 
 /// `inspect` is called after the notes were read, so that its result is not older than a note.
 fn remove_disproved(
     system: &dyn System,
-    inspect: impl FnOnce() -> Vec<Replica>,
+    inspect: impl FnOnce() -> DrbdState,
 ) -> Result<(), Message> {
-    let notes = read_notes(system)?;
+    let attributes = cluster_status::attributes(system)?;
+    let notes = attributes.old_data_notes();
     if notes.is_empty() {
         return Ok(());
     }
-    let replicas = inspect();
-    for note in notes {
-        let replica = replicas.iter().find(|r| r.resource == note.resource);
-        if !replica.is_some_and(has_caught_up) {
+    let drbd = inspect();
+    for (resource, note) in notes {
+        let Some(replica) = drbd.kernel_replica(&resource) else {
+            continue;
+        };
+        let configured = drbd.configured_resource(&resource);
+        if !has_caught_up(replica) && !is_mirror_of_primary(&note.host, replica, configured) {
             continue;
         }
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
-        let OldDataNote {
-            id,
-            author_and_time,
-            resource,
+        let NodeAttribute {
             host,
+            id,
+            name,
+            value,
         } = note;
-        let pair =
-            format!(r#"<nvpair id="{id}" name="{PREFIX}{resource}" value="{author_and_time}"/>"#);
+        let pair = format!(r#"<nvpair id="{id}" name="{name}" value="{value}"/>"#);
         let words = ["--delete", "--scope", "nodes", "--xml-text", &pair];
-        run(system, "cibadmin", &words)?;
+        run_tool(system, "cibadmin", &words)?;
         system.log(&format!(
             "{resource}: the data on {host} is up to date again"
         ));
     }
     Ok(())
+}
+
+/// Whether this host is Primary, and `host` has all its data. A third replica may be down meanwhile.
+fn is_mirror_of_primary(
+    host: &HostName,
+    replica: &Replica,
+    configured: Option<&ResourceConfig>,
+) -> bool {
+    let is_mirror = |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_up_to_date();
+    replica.role == Role::Primary && links(replica, configured).iter().any(is_mirror)
 }
 
 /// Whether all disks of the resource are connected and up to date.
@@ -142,22 +130,13 @@ fn has_caught_up(replica: &Replica) -> bool {
     replica.is_connected() && replica.is_up_to_date() && replica.peers_are_up_to_date()
 }
 
-fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<Output, Message> {
-    let call = Call::new(program, words.iter().copied()).with_time_limit(LIMIT);
-    let output = system.run(&call)?;
-    if output.is_success() {
-        Ok(output)
-    } else {
-        Err(msg!("{}: {}", program, output.stderr.trim()))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::core::drbd::{
         Connection, Disk, Peer, PeerVolume, Replication, Role, UNNAMED_PEER, Volume,
     };
+    use crate::system::Call;
     use crate::system::fake::FakeSystem;
 
     /// Pacemaker 2.1.5.
@@ -169,15 +148,17 @@ mod tests {
 
     #[test]
     fn notes_are_found_with_their_host() {
-        let notes = read_notes(&FakeSystem::new().answers(QUERY, 0, NODES, "")).unwrap();
-        let [note] = &notes[..] else {
+        let attributes =
+            cluster_status::attributes(&FakeSystem::new().answers(QUERY, 0, NODES, "")).unwrap();
+        let notes = attributes.old_data_notes();
+        let [(resource, note)] = &notes[..] else {
             panic!("{notes:?}")
         };
         assert_eq!(
-            (note.host.as_str(), note.resource.as_str()),
+            (note.host.as_str(), resource.as_str()),
             ("dom0-beta", "web")
         );
-        assert_eq!(note.author_and_time, "dom0-alpha 2026-12-23T16:08:31Z");
+        assert_eq!(note.value, "dom0-alpha 2026-12-23T16:08:31Z");
     }
 
     #[test]
@@ -187,7 +168,7 @@ mod tests {
             FakeSystem::new().answers(QUERY, 0, "<nodes>", ""),
             FakeSystem::new().hangs(QUERY),
         ] {
-            assert!(read_notes(&system).is_err());
+            assert!(cluster_status::attributes(&system).is_err());
         }
     }
 
@@ -241,7 +222,11 @@ mod tests {
                 "",
             );
             let shown = replica(connection, disk, replication);
-            remove_disproved(&system, || vec![shown]).unwrap();
+            let drbd = DrbdState {
+                replicas: vec![shown],
+                ..DrbdState::default()
+            };
+            remove_disproved(&system, || drbd).unwrap();
             let deleted = system.command_lines().contains(&delete.to_string());
             assert_eq!(deleted, goes);
         }

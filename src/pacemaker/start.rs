@@ -15,11 +15,12 @@ use crate::core::storage::all_resources_of;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::local_disks;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
 use crate::migration::recover;
 use crate::msg;
-use crate::pacemaker::{AgentParameters, cluster, old_data, read_state_entry, remove_state_entry};
+use crate::pacemaker::{AgentParameters, read_state_entry, remove_state_entry};
 use crate::peer::RemoteHost;
 use crate::start::single;
 use crate::system::SleepEnd;
@@ -87,13 +88,13 @@ fn start_without_missing_peers(
     let (_, disks) = host_state.find_config(context.system, domu);
     let resources = all_resources_of(&disks);
     let missing = missing_peers(&host_state.drbd, &resources)?;
-    let down_hosts = cluster::hosts_down(context.system);
+    let cluster = cluster_status::status(context.system).unwrap_or_default();
     // The start was refused for another reason than a missing peer.
     if missing.is_empty() {
         return Err(refused);
     }
 
-    let is_down = |peer: &MissingPeer| down_hosts.iter().any(|host| host.same_host(&peer.host));
+    let is_down = |peer: &MissingPeer| cluster.is_down(&peer.host);
     if missing.iter().all(is_down) {
         check_old_data_notes(context, &host_state.host, &resources)?;
         let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
@@ -126,17 +127,14 @@ fn check_old_data_notes(
     us: &HostName,
     resources: &[&ResourceName],
 ) -> CommandResult<()> {
-    let notes = old_data::read_notes(context.system).map_err(failed)?;
-    let note_about = |name: &&ResourceName| old_data::find_note(&notes, us, name);
-    if let Some(note) = resources.iter().find_map(note_about) {
-        let why = msg!(
-            "the data of DRBD {} here is old ({})",
-            note.resource,
-            note.author_and_time
-        );
-        return Err(failed(why));
+    let attributes = cluster_status::attributes(context.system).map_err(failed)?;
+    match resources
+        .iter()
+        .find_map(|name| attributes.why_old(us, name))
+    {
+        Some(why) => Err(failed(why)),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// A host to which DRBD is not connected, for this resource.

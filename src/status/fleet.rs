@@ -9,7 +9,9 @@ use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Diagnostic;
 use crate::core::diagnostic::Severity;
+use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, HostAnswer, Location};
 use crate::core::names::{DomuName, HostName, join};
@@ -44,6 +46,16 @@ pub(super) fn run(
     rehearsal::add_to_report(report, &rehearsal, &fleet);
     if named.is_empty() {
         add_hosts_not_included(report, &fleet, args.host.as_ref());
+        let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
+            Subject::Host(host) => is_selected(host, args.host.as_ref()),
+            _ => true,
+        };
+        report.problems.extend(
+            fleet
+                .cluster_problems()
+                .into_iter()
+                .filter(is_about_shown_host),
+        );
     }
     if args.json {
         let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
@@ -71,7 +83,7 @@ pub(super) fn run(
         }
         report.print(context);
         if named.is_empty() && args.host.is_none() {
-            super::summary::print(context, args, &fleet, &domus);
+            super::summary::print(context, args, &fleet, &domus, report);
         }
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
@@ -213,7 +225,12 @@ pub(super) fn problems<'a>(
         }
     }
     for (host, no_answer) in fleet.unanswered_hosts() {
-        report.add(host, missing.note(host, no_answer));
+        let note = missing.note(host, no_answer);
+        if no_answer.is_silence() && fleet.witness_that_reaches(host).is_some() {
+            report.add_cut_off_host(host, note);
+        } else {
+            report.add(host, note);
+        }
     }
     report.add_problems(&domu_problems, this_host);
     report

@@ -17,6 +17,7 @@ use crate::core::status_file::MigrationState;
 use crate::drbd;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
+use crate::host::store::fences;
 use crate::host::store::last_migration;
 use crate::msg;
 use crate::system::{System, To};
@@ -47,6 +48,7 @@ pub(super) fn run(
     }
     let config_problems_here = if shows_all_domus {
         add_problems_of_unlisted_domus(system, &status, report);
+        add_incomplete_failovers(system, report);
         status.setup_problems(system)
     } else {
         host_state.rival_config_problems(system, |domu| named.contains(domu))
@@ -137,5 +139,19 @@ fn add_problems_of_unlisted_domus(
         let what = msg!("not connected to {}: {}", host, join(resources, ", "));
         let advice = Advice::Do(msg!("All hosts: {}", OwnCommand::StatusOfFleet));
         report.add(Subject::Drbd, Note::new(what, [advice]));
+    }
+}
+
+/// Reports the failovers that this host keeps trying for the cluster.
+fn add_incomplete_failovers(system: &dyn System, report: &mut ProblemReport) {
+    for record in fences::read(system)
+        .iter()
+        .filter(|record| record.is_incomplete())
+    {
+        let what = msg!("it was fenced, and its failover is incomplete");
+        report.add(
+            &record.host,
+            Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),
+        );
     }
 }

@@ -53,10 +53,17 @@ pub(super) fn notify(
     let mut current_notifier = Notifier::default();
     let mut new_keys = BTreeSet::new();
     let mut unresolved: Vec<String> = Vec::new();
-    for key in &current {
-        let shared = shared_key(key, fleet);
+    for (index, key) in current.iter().enumerate() {
+        let link = report.failed_link(index);
+        let shared = match link {
+            Some([one, other]) => format!("the link between {one} and {other}"),
+            None => shared_key(key, fleet),
+        };
         let is_new = !reported_keys.contains(key.as_str());
         let turn = match fleet {
+            Some(fleet) if is_new && link.is_some_and(|[_, later]| *later == fleet.reader) => {
+                earlier.turn_behind_failed_link(&shared, &fleet.others)
+            }
             Some(fleet) if is_new => earlier.turn(&shared, &fleet.reader, &fleet.others),
             _ if earlier.told_by_others.contains(&shared) => NotifyTurn::ToldByOther,
             _ => NotifyTurn::Tell,
@@ -70,9 +77,14 @@ pub(super) fn notify(
                 current_notifier.waiting.insert(shared, runs);
                 continue;
             }
-            NotifyTurn::ToldByOther => current_notifier.told_by_others.insert(shared),
-            NotifyTurn::Tell => current_notifier.told.insert(shared),
-        };
+            NotifyTurn::ToldByOther => {
+                // The end of the problem is recognised by its own key, when its cause is gone.
+                current_notifier
+                    .told_by_others
+                    .extend([shared, shared_key(key, fleet)]);
+            }
+            NotifyTurn::Tell => current_notifier.told.extend([shared]),
+        }
         if is_new && turn == NotifyTurn::Tell {
             new_keys.insert(key);
         }

@@ -32,6 +32,8 @@ pub(super) struct ProblemReport {
     solved_by_rebalance: Vec<usize>,
     /// The causes of the entries that have one, by their indexes.
     causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
+    /// The entries that are about a host to which only this one has no link, by their indexes.
+    cut_off_hosts: BTreeMap<usize, HostName>,
     /// The hosts that were asked. `None` without `--fleet`.
     pub fleet: Option<ReportedFleet>,
     /// The domUs that are or may be down although no entry says so ([`Domu::unreported_outage`]).
@@ -68,6 +70,26 @@ impl ProblemReport {
     pub(super) fn add_with_cause(&mut self, domu: &DomuName, note: Note, cause: Cause) {
         self.causes.insert(self.problems.len(), (cause, None));
         self.add(domu, note);
+    }
+
+    /// Like `add`, for a host that others reach.
+    pub(super) fn add_cut_off_host(&mut self, host: &HostName, note: Note) {
+        self.cut_off_hosts.insert(self.problems.len(), host.clone());
+        self.add(host, note);
+    }
+
+    /// The ends of the link whose failure causes the entry with this index, in the order of their
+    /// names. Each end and the other hosts see that failure differently.
+    pub(super) fn failed_link(&self, index: usize) -> Option<[&HostName; 2]> {
+        if let Some((Cause::LostLink([one, other]), _)) = self.causes.get(&index) {
+            return Some([one, other]);
+        }
+        let mut ends = [
+            &self.fleet.as_ref()?.reader,
+            self.cut_off_hosts.get(&index)?,
+        ];
+        ends.sort();
+        Some(ends)
     }
 
     /// The problems that `is_wanted` accepts. For a fleet, those with one cause are joined.

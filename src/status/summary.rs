@@ -1,5 +1,6 @@
 //! The last lines of `status --fleet`: how many hosts and domUs are in which state.
 
+use super::report::ProblemReport;
 use std::cmp::Reverse;
 
 use crate::cli::status::{StatusArgs, StatusFormat};
@@ -12,7 +13,13 @@ use crate::msg;
 use crate::system::To;
 
 /// Prints the summary, unless a program reads the output.
-pub(super) fn print(context: Context<'_>, args: &StatusArgs, fleet: &Fleet, domus: &[Domu<'_>]) {
+pub(super) fn print(
+    context: Context<'_>,
+    args: &StatusArgs,
+    fleet: &Fleet,
+    domus: &[Domu<'_>],
+    report: &ProblemReport,
+) {
     // Scripts may read the columns of `-o`, and cron mails all that is on standard error.
     let to = match args.output {
         _ if args.no_header => return,
@@ -27,6 +34,21 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, fleet: &Fleet, domu
     );
     context.console.say(to, "");
     context.console.print_message(to, &text);
+    if fleet.has_cluster() {
+        context.console.print_message(to, &cluster(fleet, report));
+    }
+}
+
+fn cluster(fleet: &Fleet, report: &ProblemReport) -> Message {
+    if !fleet.cluster_problems().is_empty() {
+        msg!("Cluster: NOT ready for a host's death")
+    } else if !fleet.has_vote_to_spare() {
+        msg!("Cluster: would not survive another death")
+    } else if !report.problems.is_empty() {
+        msg!("Cluster: running, but see the problems above")
+    } else {
+        msg!("Cluster: ready to fail over by itself")
+    }
 }
 
 fn hosts(fleet: &Fleet) -> Message {
@@ -76,7 +98,7 @@ fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
         .filter(|domu| domu.drbd_health().cell().color != Color::Green)
         .count();
     if not_ok > 0 {
-        text = Message::join([text, msg!("DRBD is not ok for {}", not_ok)], "; ");
+        text = msg!("{}; DRBD is not ok for {}", text, not_ok);
     }
     text
 }

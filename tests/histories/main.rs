@@ -71,6 +71,9 @@ fn main() {
             scattered::play(seed)
         }));
     }
+    // Without optimisation it takes most of a minute.
+    let twenty_hosts = Trial::test("status-of-twenty-hosts", scattered::status_of_twenty_hosts);
+    trials.push(twenty_hosts.with_ignored_flag(env::var_os("HISTORIES").is_none()));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
     if env::var_os("HISTORIES").is_some() {
         situations::print();

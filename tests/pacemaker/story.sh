@@ -18,6 +18,7 @@ fail() {
 	{
 		echo "FAILED: $name: $*"
 		grep -h ocf-exit-reason "$CLUSTER_DIR"/*/var/log/pacemaker/pacemaker.log | tail -n 20 || :
+		cat "$dir/said" 2>/dev/null || :
 		lab status
 		any crm_mon -1 -r -f || :
 		for node in $real; do options "$node" | diff "$dir/options-$node" - || :; done
@@ -49,16 +50,23 @@ hosts() {
 	"$built/examples/lab" --tool "$built/xen-drbd" new "$dir/hosts" --pace 0.1 --pacemaker "$@" >/dev/null
 	# The cluster has the domUs now.
 	rm -f "$dir"/hosts/hosts/*/root/etc/xen/drbd-auto/*.cfg
-	ln -sf "$built/xen-drbd" "$dir/domu"
 	# Where xen-drbd finds out which domUs are the cluster's. On each host it leads to that host's own.
 	for root in "$dir"/hosts/hosts/*/root; do mkdir -p "$root/var/lib" && ln -s /var/lib/pacemaker "$root/var/lib/pacemaker"; done
+	join_lab_and_cluster
+}
+
+# Boots the hosts of the cluster, whose agents and plugs act on the simulated ones.
+join_lab_and_cluster() {
+	for agent in domu hosts fence_xen_drbd; do
+		mkdir -p "$dir/agents" && ln -sf "$built/xen-drbd" "$dir/agents/$agent"
+	done
 	# Where the plug is pulled, nobody is left to hear how the agent ended.
 	cat >"$AGENT" <<-END
 		#!/bin/sh
 		host=$dir/hosts/hosts/\$(uname -n)
 		export PATH="\$host/bin:\$PATH" XEN_DRBD_ROOT="\$host/root"
 		code=0
-		$dir/domu "\$@" || code=\$?
+		$dir/agents/\${0##*/} "\$@" || code=\$?
 		[ \$code != 137 ] || sleep 60
 		exit \$code
 	END

@@ -43,6 +43,7 @@ use crate::host::store::{dead_hosts, migrate_tab, status_file};
 use crate::lifecycle;
 use crate::migration::{receive, recover, reverse, send};
 use crate::msg;
+use crate::pacemaker::after_fence;
 use crate::peer::{Answer, Pong, lines, reason};
 use crate::standby;
 use crate::system::console::RedirectedConsole;
@@ -173,7 +174,10 @@ fn answer(
             &xl_arguments,
         )),
         (_, None) => return Err(msg!("the request does not say who asks")),
-        (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
+        (RequestKind::Ping, Some(peer)) => {
+            after_fence::end_fence_of_caller(context.system, peer)?;
+            pong(context, peer.clone())?
+        }
         (RequestKind::Snapshot { domu, resources }, Some(_)) => {
             Answer::Snapshot(Box::new(full_snapshot(context, &domu, &resources)?))
         }

@@ -3,6 +3,7 @@
 //! This host logs in to the others with root's own ssh, and has each do the same [`steps`]. A host
 //! that fails is named and left out, and the others are connected all the same.
 
+use super::cluster;
 use super::steps::{self, AdmittedHost, SetupStep, StepReport};
 use super::{PROGRAM, program_here};
 use crate::cli::xen_migrate::SetupArgs;
@@ -28,7 +29,7 @@ const MAX_HOSTS: usize = 100;
 const MAX_PARALLEL_HOSTS: usize = 6;
 
 /// A host that has described itself.
-struct FoundHost<'a> {
+pub(super) struct FoundHost<'a> {
     /// The name that it gives itself.
     host: HostName,
     /// All names by which some host calls it.
@@ -39,10 +40,10 @@ struct FoundHost<'a> {
     program: String,
 }
 
-struct FleetSetup<'a> {
-    context: Context<'a>,
+pub(super) struct FleetSetup<'a> {
+    pub context: Context<'a>,
     hosts: Vec<FoundHost<'a>>,
-    has_problems: bool,
+    pub has_problems: bool,
 }
 
 pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
@@ -75,9 +76,15 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 
     let names = join(setup.hosts.iter().map(|found| &found.host), ", ");
     context.out(msg!("{} hosts: {}", setup.hosts.len(), names));
+    if args.no_cluster {
+        return cluster::remove(&mut setup, args);
+    }
     context.out(msg!(
         "With these keys (migrate2 --fleet), root on each host may start, stop, migrate and fail over the domUs of all others."
     ));
+    if args.cluster {
+        return cluster::set_up(&mut setup, args);
+    }
     let install = OwnCommand::SetupAll;
     if !args.install {
         context.out(msg!(
@@ -102,6 +109,19 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 }
 
 impl<'a> FleetSetup<'a> {
+    pub(super) fn host_names(&self) -> Vec<HostName> {
+        self.hosts.iter().map(|found| found.host.clone()).collect()
+    }
+
+    /// Leaves all other hosts out of the next steps.
+    pub(super) fn keep_only(&mut self, hosts: &[HostName]) {
+        self.hosts.retain(|found| hosts.contains(&found.host));
+    }
+
+    pub(super) fn program_here(&self) -> &str {
+        &self.hosts[0].program
+    }
+
     /// Asks this host for its peers, then those for theirs, and so on.
     fn find_hosts(&mut self, args: &SetupArgs) -> CommandResult<()> {
         let us = hostname::host(self.context.system)?;
@@ -207,7 +227,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Creates the keys, installs each on all other hosts, and tests them.
-    fn connect(&mut self, key_type: &str) {
+    pub(super) fn connect(&mut self, key_type: &str) {
         let all_names: Vec<HostName> = self
             .hosts
             .iter()
@@ -261,7 +281,10 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Has each host do its step, and prints the problems. The reports are in the order of `hosts`.
-    fn on_each_host(&mut self, step_for: impl Fn(&FoundHost<'_>) -> SetupStep) -> Vec<StepReport> {
+    pub(super) fn on_each_host(
+        &mut self,
+        step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
+    ) -> Vec<StepReport> {
         let context = self.context;
         if context.should_stop() {
             self.has_problems = true;

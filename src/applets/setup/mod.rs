@@ -6,9 +6,10 @@
 //! With `--install` it is added over root's own ssh login ([`on_peer`]), and the peer's key is
 //! installed here as well ([`way_back`]).
 //!
-//! `setup ALL` is in [`all_hosts`].
+//! `setup ALL` is in [`all_hosts`], and its `--cluster` in [`cluster`].
 
 mod all_hosts;
+mod cluster;
 mod key;
 mod on_peer;
 mod steps;
@@ -80,6 +81,10 @@ struct PeerSetup {
 
 pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     match (&args.which, &args.renamed_from) {
+        (HostArgument::Host(_), _) if args.cluster || args.no_cluster => Err(Failure::new(
+            Exit::Usage,
+            msg!("--cluster and --no-cluster go with ALL"),
+        )),
         (HostArgument::Host(new), Some(old)) => rename::run(context, HostRename { old, new }),
         (HostArgument::Host(host), None) => {
             let args = PeerSetup {

@@ -1,8 +1,11 @@
 //! What each host does for `setup ALL`. The host on which that is typed runs `setup ALL --step` on
 //! the others as root, with a [`SetupStep`] on standard input, and reads a [`StepReport`].
 
+use super::cluster;
+use super::cluster::steps::ClusterStep;
 use crate::cli::common::BadValue;
 use crate::cli::xen_migrate;
+use crate::core::cluster::plan::MemberFacts;
 use std::collections::BTreeMap;
 use std::io;
 use std::mem;
@@ -34,7 +37,7 @@ use crate::system::{System, To};
 const MAX_STEP_BYTES: usize = 1024 * 1024;
 
 /// The steps, in their order. Each can be repeated.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum SetupStep {
     /// Report the name of this host, and its peers.
@@ -51,6 +54,7 @@ pub(super) enum SetupStep {
     },
     /// Try these hosts, and send the lists.
     Test(Vec<HostName>),
+    Cluster(ClusterStep),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,6 +77,7 @@ pub(super) struct StepReport {
     pub public_key: String,
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
+    pub cluster: Option<MemberFacts>,
     /// What could not be done.
     pub problems: Vec<Message>,
 }
@@ -113,6 +118,10 @@ fn try_step(
             Ok(())
         }
         SetupStep::Test(hosts) => test(context, hosts, report),
+        SetupStep::Cluster(step) => {
+            report.cluster = cluster::steps::perform(system, &us, step)?;
+            Ok(())
+        }
     }
 }
 

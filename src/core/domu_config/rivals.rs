@@ -6,7 +6,6 @@
 //!
 //! A file in a later folder of the search is a rival only of files that lack those disks.
 
-use super::BOOT_FOLDER;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::storage::volumes::{SharedVolume, first_not_in, written_shared_volumes};
@@ -24,16 +23,15 @@ pub(crate) struct RivalFile {
     pub is_named_after_domu: bool,
     /// A list has the domU with a file of this name.
     pub has_listed_name: bool,
-    /// A list has the domU with this text.
-    pub has_listed_text: bool,
     pub is_in_later_folder: bool,
     /// `None`: the file has an error.
     pub disks: Option<Vec<DiskSnapshot>>,
 }
 
 /// The DRBD disks that a domU runs on, or ran on.
-#[derive(Debug)]
-pub(crate) struct UsedDisks {
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UsedDisks {
     pub resources: BTreeSet<ResourceName>,
     pub volumes: Vec<SharedVolume>,
 }
@@ -57,7 +55,18 @@ impl UsedDisks {
         }
     }
 
-    fn is_part_of(&self, other: &UsedDisks) -> bool {
+    pub(crate) fn of_resource(name: &ResourceName) -> UsedDisks {
+        UsedDisks {
+            resources: BTreeSet::from([name.clone()]),
+            volumes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.resources.is_empty()
+    }
+
+    pub(crate) fn is_part_of(&self, other: &UsedDisks) -> bool {
         self.resources.is_subset(&other.resources)
             && first_not_in(&self.volumes, &other.volumes).is_none()
     }
@@ -104,9 +113,12 @@ impl RivalConfigs {
             .iter()
             .find(|file| has_disks(file))
             .map(|file| file.path.clone());
-        files.retain(|file| {
-            !file.is_in_later_folder || first_with_disks.as_ref() == Some(&file.path)
-        });
+        // If no file has the disks, the domU's own file may have lost them in a bad edit.
+        let counts_from_later_folder = |file: &RivalFile| match &first_with_disks {
+            Some(path) => *path == file.path,
+            None => file.is_own() && file.disks.is_none(),
+        };
+        files.retain(|file| !file.is_in_later_folder || counts_from_later_folder(file));
         // A faulty file may be the right one after a bad edit, unless another has the domU's name
         // and it has not.
         if files
@@ -118,14 +130,14 @@ impl RivalConfigs {
         if files.len() < 2 {
             return None;
         }
-        // The domU's own file for the boot is in the middle of an edit. No other may stand in.
+        // The domU's own file is in the middle of an edit. No other may stand in.
         let is_listed_file_valid = files
             .iter()
             .any(|file| file.has_listed_name && file.disks.is_some());
         let is_own_file_faulty = !is_listed_file_valid
-            && files.iter().any(|file| {
-                file.is_own() && file.disks.is_none() && file.path.starts_with(BOOT_FOLDER)
-            });
+            && files
+                .iter()
+                .any(|file| file.is_own() && file.disks.is_none());
         let chosen =
             choose_by_name(&with_right_disks(&files, last_used)).filter(|_| !is_own_file_faulty);
         Some(RivalConfigs {
@@ -184,14 +196,12 @@ fn with_right_disks<'a>(files: &'a [RivalFile], last_used: &[UsedDisks]) -> Vec<
     if has_moved { Vec::new() } else { matching }
 }
 
-/// Of files with the right disks, the one that has the domU's name, else the name or the text that
-/// a list has. The order decides only between files with the same text.
+/// Of files with the right disks, the one that has the domU's name, else the name that a list has.
+/// The text in a list does not count: a backup has that, and the edited file has not. The order
+/// decides only between files with the same text.
 fn choose_by_name<'a>(files: &[&'a RivalFile]) -> Option<&'a RivalFile> {
-    let preferences: [fn(&RivalFile) -> bool; 3] = [
-        |file| file.is_named_after_domu,
-        |file| file.has_listed_name,
-        |file| file.has_listed_text,
-    ];
+    let preferences: [fn(&RivalFile) -> bool; 2] =
+        [|file| file.is_named_after_domu, |file| file.has_listed_name];
     let mut best = files.to_vec();
     for is_preferred in preferences {
         if best.iter().any(|file| is_preferred(file)) {

@@ -69,6 +69,8 @@ pub(crate) struct Declaration {
     /// This run has already declared the hosts dead for another domU, and has said so. Only
     /// `failover/running.rs` sets this, to avoid a repeated message.
     pub is_addition: bool,
+    /// The cluster makes it, and no person.
+    pub is_unattended: bool,
 }
 
 /// Whether a domU is down after the death of the hosts, and what is known of its data here.

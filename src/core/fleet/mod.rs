@@ -36,6 +36,7 @@
 //! hosts or on neither. The model alone never permits to start one.
 
 mod causes;
+mod cluster;
 mod dependents;
 mod diagnosis;
 mod disk_diagnosis;

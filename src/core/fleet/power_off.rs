@@ -1,5 +1,6 @@
 //! Whether a host may be switched off: one that was emptied, or one that is said to be dead.
 
+use crate::core::drbd::Replica;
 use std::collections::BTreeMap;
 
 use super::{DependencyFacts, Fleet, HostAnswer};
@@ -36,6 +37,13 @@ impl Fleet {
         if !names.is_empty() {
             let text = msg!("{} still has: {}", host, join(unique(names), ", "));
             return refusal(text, OwnCommand::MigrateAll.as_fix().on(host));
+        }
+
+        if self.needs_vote_of(host) {
+            return refusal(
+                msg!("The cluster needs {} for its quorum.", host),
+                see_status,
+            );
         }
 
         let seen_there = self.seen_from(there);
@@ -109,8 +117,12 @@ impl Fleet {
                     .iter()
                     .any(|it| it.host.same_host(host))
         };
-        let mut silent: Vec<&HostName> = self.unanswered_hosts().map(|(host, _)| host).collect();
-        silent.retain(|host| self.may_be_dead(host) && !counts_as_dead(host));
+        // DRBD shows nothing here: after a cut, it stays connected until its ping times out.
+        let silent: Vec<&HostName> = self
+            .unanswered_hosts()
+            .filter(|(host, no_answer)| !no_answer.may_have_responded() && !counts_as_dead(host))
+            .map(|(host, _)| host)
+            .collect();
         if silent.is_empty() || !self.witnesses().is_empty() {
             return Ok(());
         }
@@ -119,10 +131,16 @@ impl Fleet {
             self.here.host
         );
         let options = join(silent.iter().map(|host| format!("--dead {host}")), " ");
-        let advice = Advice::Do(msg!(
-            "If the others are dead too, add: {}",
-            Message::command(options)
-        ));
+        let advice = Advice::Do(match silent.iter().find(|host| !self.may_be_dead(host)) {
+            Some(host) => msg!(
+                "DRBD is still connected to {}. Try again in half a minute, or check ssh to it.",
+                host
+            ),
+            None => msg!(
+                "If the others are dead too, add: {}",
+                Message::command(options)
+            ),
+        });
         Err(Failure::new(Exit::Refused, text).with_advice(advice))
     }
 
@@ -131,12 +149,15 @@ impl Fleet {
     pub(crate) fn resources_only_good_on(&self, host: &HostName) -> Vec<&ResourceName> {
         let mut has_good_disk = BTreeMap::new();
         for inventory in self.inventories() {
-            for configured in inventory.configured.iter().filter(|it| it.has_host(host)) {
-                let replica = inventory.replica(&configured.resource);
-                if let Some(replica) = replica.filter(|it| it.is_up()) {
-                    let is_good = replica.is_up_to_date();
-                    *has_good_disk.entry(&configured.resource).or_default() |= is_good;
-                }
+            for configured in inventory
+                .configured
+                .iter()
+                .filter(|it| it.may_have_host(host))
+            {
+                let is_good = inventory
+                    .replica(&configured.resource)
+                    .is_some_and(Replica::is_up_to_date);
+                *has_good_disk.entry(&configured.resource).or_default() |= is_good;
             }
         }
         has_good_disk.retain(|_, is_good: &mut bool| !*is_good);

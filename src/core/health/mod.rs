@@ -26,6 +26,7 @@ use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::file_error::Fault;
+use crate::core::fleet::Fleet;
 use crate::core::fleet::{HostAnswer, Rehearsal};
 use crate::core::inventory::{Health, Inventory, UnmanagedDomain};
 use crate::core::message::Message;
@@ -215,6 +216,22 @@ impl Finding {
             "drbd",
             Note::new(what, [OwnCommand::RecoverAll.as_fix()]),
         )
+    }
+
+    /// Whether the cluster would fail over now. There is no finding without one.
+    pub(crate) fn of_cluster(fleet: &Fleet) -> Vec<Finding> {
+        let mut problems = fleet.cluster_problems();
+        problems.extend(fleet.pending_fences());
+        if fleet.has_cluster() && problems.is_empty() {
+            return vec![Finding::ok(
+                Subject::Cluster,
+                "cluster",
+                msg!("it has a quorum, fencing and the handlers"),
+            )];
+        }
+        let warning =
+            |problem: Diagnostic| Finding::warning(problem.subject, "cluster", problem.note);
+        problems.into_iter().map(warning).collect()
     }
 
     pub(crate) fn is_unmanaged_domain(&self) -> bool {

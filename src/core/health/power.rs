@@ -44,12 +44,21 @@ impl PowerFacts<'_> {
         }
         // The first inventory is that of this host, which never switches itself off.
         for other in inventories.iter().skip(1) {
-            if self.table.ways_of(&other.host).is_empty() {
+            if self.table.ways_of(&other.host).is_empty() && !self.has_watchdog() {
                 let what = msg!("{} has no switch for it", POWER_TAB);
                 found.push(Finding::warning(&other.host, CHECK, what));
             }
         }
         found
+    }
+
+    /// The cluster's watchdog fences a host that no switch does.
+    fn has_watchdog(&self) -> bool {
+        self.fleet
+            .here
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| cluster.has_watchdog)
     }
 
     /// An agent ignores an option that it does not know, such as a misspelt `plug`.
@@ -103,6 +112,7 @@ impl PowerFacts<'_> {
             .ways_of(host)
             .iter()
             .all(|way| way.needs_power_of_host())
+            && !self.has_watchdog()
         {
             let what = msg!(
                 "its only switch is a BMC, which dies with the host's power; the failover then needs --reason"

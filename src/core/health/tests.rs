@@ -62,6 +62,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         remembered: Default::default(),
         accepts_commands: false,
         notifier: None,
+        cluster: None,
         marks: Default::default(),
         damaged_marks: Default::default(),
         received_lists: Default::default(),

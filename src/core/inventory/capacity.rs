@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 pub struct StartCapacity {
     /// The memory that the host can give domUs, in MiB.
     pub free_memory: Option<u64>,
+    /// All memory of the machine, in MiB. Releases before 0.5.0 do not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_memory: Option<u64>,
     /// The setting `ACCEPT_LOW_MEMORY`.
     pub accepts_low_memory: bool,
     /// All network interfaces.

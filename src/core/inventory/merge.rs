@@ -49,6 +49,7 @@ impl Inventory {
             remembered: _,
             accepts_commands: _,
             notifier: _,
+            cluster: _,
         } = more;
 
         // These are about domUs, so no two parts have the same item.

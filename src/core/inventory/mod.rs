@@ -19,6 +19,7 @@ pub mod xendomains;
 pub(crate) use links::hosts_that_may_have_domus;
 
 use crate::core::advice::Advice;
+use crate::core::cluster::ClusterReport;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
@@ -187,6 +188,9 @@ pub struct Inventory {
     /// What `status --fleet --notify` has reported there. `None`: it has not run lately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notifier: Option<Notifier>,
+    /// `None`: `setup ALL --cluster` has not set that host up. It is sent only with all domUs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterReport>,
     /// The facts for `check`. `None`: they were not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
@@ -423,13 +427,6 @@ impl ConfigSummary {
     /// The paths of all files that define the domU.
     pub(crate) fn files(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.path).chain(&self.other_paths)
-    }
-
-    /// The first of the domU's own resources to which it writes.
-    pub(crate) fn first_written_resource(&self) -> Option<&ResourceName> {
-        self.resources
-            .iter()
-            .find(|name| !self.read_only.contains(name))
     }
 
     /// Whether the config is in the folder whose domUs are started at boot.

@@ -63,4 +63,27 @@ impl Notifier {
             NotifyTurn::Tell
         }
     }
+
+    /// Like `turn`, on a host that cannot read the one that is ahead of it. What that one has told
+    /// is known only to third hosts.
+    pub(crate) fn turn_behind_failed_link(
+        &self,
+        key: &str,
+        others: &[(HostName, Option<Notifier>)],
+    ) -> NotifyTurn {
+        let mut active = others.iter().filter_map(|(_, notifier)| notifier.as_ref());
+        let has_active = active.clone().next().is_some();
+        if active.any(|other| other.told.contains(key) || other.told_by_others.contains(key)) {
+            NotifyTurn::ToldByOther
+        } else if has_active
+            && self
+                .waiting
+                .get(key)
+                .is_none_or(|runs| *runs < MAX_WAITED_RUNS)
+        {
+            NotifyTurn::Wait
+        } else {
+            NotifyTurn::Tell
+        }
+    }
 }

@@ -45,8 +45,9 @@ impl GuestVerb {
         Some(match self {
             _ if entry.is_unfinished() => true,
             GuestVerb::Reverse => entry.state != MigrationState::Visiting,
-            // Repeating the `migrate` that has sent it away is a success here.
-            GuestVerb::Migrate if has_left => to.is_none_or(|to| to.same_host(&entry.host)),
+            // Repeating the `migrate` that has sent it away is a success here. With a target, only
+            // the other hosts can tell whether the domU is still there.
+            GuestVerb::Migrate if has_left => to.is_none(),
             GuestVerb::Stop if has_left => has_own_entry,
             _ => true,
         })
@@ -66,14 +67,24 @@ impl GuestVerb {
         }
     }
 
-    /// The host on which the command works, if one is known to be up.
-    pub(crate) fn right_host<'d>(self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
+    /// The host on which the command works, if one is known to be up. `None` also for a repeated
+    /// `migrate`, whose domU this host has sent to `to`, and which is still there.
+    pub(crate) fn right_host<'d>(
+        self,
+        domu: &'d Domu<'_>,
+        to: Option<&HostName>,
+    ) -> Option<&'d HostName> {
         let intent = match self {
             GuestVerb::Start => CommandIntent::Start,
             GuestVerb::Stop | GuestVerb::Migrate => CommandIntent::NeedsRunningDomain,
             GuestVerb::Reverse => CommandIntent::Reverse,
             GuestVerb::Check | GuestVerb::History => CommandIntent::NeedsTableEntry,
         };
-        right_host_for(intent, domu)
+        let is_repetition = |host: &HostName| {
+            [to, domu.here().sent_to()]
+                .iter()
+                .all(|named| named.is_some_and(|named| named.same_host(host)))
+        };
+        right_host_for(intent, domu).filter(|host| !is_repetition(host))
     }
 }

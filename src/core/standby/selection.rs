@@ -7,6 +7,8 @@
 //! running.
 
 use crate::core::advice::Note;
+use crate::core::domu_config::rivals::UsedDisks;
+use crate::core::domu_list::other_owners_of;
 use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
@@ -79,9 +81,14 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
         && records
             .iter()
             .all(|found| found.record.resources_in_use.is_empty())
-        && let Some(owner) = deciding.list.other_owner_of(first, facts.domu)
+        && let Some((owner, _)) = other_owners_of(
+            std::iter::once(deciding.list),
+            &UsedDisks::of_resource(first),
+            facts.domu,
+        )
+        .first()
     {
-        return Selection::Skip(SkipReason::DisksOf(owner.clone()));
+        return Selection::Skip(SkipReason::DisksOf((*owner).clone()));
     }
     // It may have been running, but is not started without the disks that it last used.
     // While a domU is away, only its host knows the disks in use, so any record may have them.

@@ -4,6 +4,7 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
+use crate::core::names::HostName;
 use crate::core::notes::AbandonedData;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::MappingFault;
@@ -19,6 +20,10 @@ pub enum DiskDoubt {
     OldData(AbandonedData),
     /// The path of a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
+    /// The config has a disk of another domU, as this sentence says.
+    DiskOfOther(Message),
+    /// This host is outside our cluster, and that one may take it for fenced, and use its disk.
+    FenceMayStand(HostName),
     /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
     /// So the disk may hold that old data.
     UnreadGeneration { why: String },
@@ -41,6 +46,11 @@ impl DiskDoubt {
                 why
             ),
             DiskDoubt::OldData(old) => old.describe(),
+            DiskDoubt::FenceMayStand(peer) => msg!(
+                "this host has not joined the cluster, and cannot tell {} that it is up",
+                peer
+            ),
+            DiskDoubt::DiskOfOther(why) => why.clone(),
             DiskDoubt::OtherVolume(path) => {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
@@ -61,6 +71,7 @@ impl DiskDoubt {
         match self {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
+            DiskDoubt::DiskOfOther(_) | DiskDoubt::FenceMayStand(_) => is_named_in_failover,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
@@ -84,9 +95,10 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::UnreadGeneration { .. } => {
             failover.as_fix_if(msg!("its last writes may be lost"))
         }
-        DiskDoubt::OtherVolume(_) => {
+        DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
+        DiskDoubt::FenceMayStand(peer) => OwnCommand::Ping(peer.as_str()).as_see(),
         DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),
     };
     Some(Note::new(doubt.describe(), [advice]))

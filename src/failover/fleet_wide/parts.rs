@@ -72,6 +72,7 @@ fn part_words(args: &FailoverArgs, dead: &HostName, part: &FailoverPart) -> Vec<
         ("--yes", true),
         ("--only-declare", part.only_declare),
         ("--accept-old-data", args.accept_old_data),
+        ("--unattended", args.unattended),
         ("--dry-run", args.dry_run),
         ("--verbose", args.verbosity.verbose),
         ("--quiet", args.verbosity.quiet),

@@ -176,6 +176,9 @@ fn find_config(
     host_state: &HostState,
     domu: &DomuName,
 ) -> CommandResult<PlannedStart> {
+    if let Some(why) = host_state.drbd.conf_read_error() {
+        return Err(single::not_started(domu, Exit::Failed, Message::plain(why)));
+    }
     standby::copies::make_if_missing(context.system, host_state, domu);
     single::find_config(context, host_state, domu)
         .map_err(|failure| failure_if_startable_elsewhere(context, domu).unwrap_or(failure))

@@ -182,8 +182,8 @@ pub(super) fn print_risks(
         "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
         dead_names
     );
-    // With `--power-off` the hosts are off, and their risks were told before that.
-    if !args.power_off {
+    // With `--power-off` the hosts are off, and their risks were told before that. So are fenced ones.
+    if !args.power_off && !args.unattended {
         context.console.print_message(To::Err, &text);
     }
     let named: Vec<_> = shares

@@ -74,7 +74,10 @@ pub(crate) fn find_orphans<'a>(
     let has_non_pacemaker_domus = !other_domus.is_empty();
 
     let hosts = hosts_to_declare(context, fleet, all_dead);
-    let declaration = Declaration::for_failover_all(fleet, hosts, &other_domus, &orphans);
+    let declaration = Declaration {
+        is_unattended: args.unattended,
+        ..Declaration::for_failover_all(fleet, hosts, &other_domus, &orphans)
+    };
     let mut without_config = fleet.wanted_domus_without_config(all_dead);
     without_config.retain(|domu| !args.except.contains(domu));
     OrphanSelection {

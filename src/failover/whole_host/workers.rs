@@ -192,6 +192,9 @@ fn failover_argv(
     if args.dry_run {
         argv.push("--dry-run".to_string());
     }
+    if args.unattended {
+        argv.push("--unattended".to_string());
+    }
     if args.accept_old_data {
         argv.push("--accept-old-data".to_string());
     }

@@ -8,6 +8,7 @@ use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::notifier;
@@ -72,10 +73,14 @@ fn inventory_for_status(
     let host_state = &status.host_state;
     host_state.drbd.add_generations(context.system, replicas);
     problems.extend(unread_generation_problems(host_state, &inventory.replicas));
+    let is_of_all_domus = scope.domus.is_empty();
+    if is_of_all_domus {
+        inventory.cluster = cluster_status::report(context.system, &host_state.drbd);
+    }
     Ok(Inventory {
         snapshots,
         problems,
-        notifier: notifier::read_if_active(context.system).filter(|_| scope.domus.is_empty()),
+        notifier: notifier::read_if_active(context.system).filter(|_| is_of_all_domus),
         ..inventory
     })
 }

@@ -58,6 +58,7 @@ impl HostState {
         }
         StartCapacity {
             free_memory: memory.and_then(Result::ok),
+            total_memory: self.info.get().and_then(|info| info.total_memory_mib),
             accepts_low_memory: settings::read_without_warnings(system, SettingsFile::Migrate)
                 .accepts_low_memory,
             interfaces: self.interfaces.clone(),

@@ -1,6 +1,8 @@
 //! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts/` uses that to keep our
 //! commands and Pacemaker from starting or moving the same domU.
 
+use crate::core::message::Message;
+use crate::msg;
 use crate::system::{Call, CallError, System};
 use roxmltree::{Document, Node};
 use std::io::ErrorKind;
@@ -30,7 +32,7 @@ type UnreadableCib = (&'static str, String);
 /// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
 /// its file cannot be read. If that fails too, the error is that of the file.
 pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, UnreadableCib> {
-    let error = match read_file(system) {
+    let error = match read_file(system, resources) {
         Ok(resources) => return Ok(resources),
         Err(error) => error,
     };
@@ -43,15 +45,33 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, Unread
     }
 }
 
+/// The ids of all resources in the CIB's file, whatever they are.
+pub(crate) fn resource_ids(system: &dyn System) -> Result<Vec<String>, Message> {
+    let ids_in = |text: &str| {
+        let document = Document::parse(text).map_err(|why| why.to_string())?;
+        let primitives = document
+            .descendants()
+            .filter(|node| node.has_tag_name("primitive"));
+        Ok(primitives
+            .filter_map(|node| node.attribute("id"))
+            .map(String::from)
+            .collect())
+    };
+    read_file(system, ids_in).map_err(|(path, why)| msg!("{}: {}", path, why))
+}
+
 /// Reads the first of [`PATHS`] that exists. Without any, there are no resources.
-fn read_file(system: &dyn System) -> Result<Vec<PacemakerResource>, UnreadableCib> {
+fn read_file<T>(
+    system: &dyn System,
+    parse: impl Fn(&str) -> Result<Vec<T>, String>,
+) -> Result<Vec<T>, UnreadableCib> {
     for path in PATHS {
         let bytes = match system.read(Path::new(path)) {
             Ok(bytes) => bytes,
             Err(why) if why.kind() == ErrorKind::NotFound => continue,
             Err(why) => return Err((path, why.to_string())),
         };
-        return resources(&String::from_utf8_lossy(&bytes)).map_err(|why| (path, why));
+        return parse(&String::from_utf8_lossy(&bytes)).map_err(|why| (path, why));
     }
     Ok(vec![])
 }
@@ -94,9 +114,12 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
         value.unwrap_or_default()
     };
     let (provider, kind) = (attribute("provider"), attribute("type"));
-    let runs_domus = provider == "xen-drbd"
-        || kind.to_ascii_lowercase().contains("xen")
-        || kind == "VirtualDomain";
+    // A fence agent can have "xen" in its name too, as ours has.
+    let runs_domus = match (attribute("class"), provider) {
+        ("stonith", _) => false,
+        (_, "xen-drbd") => kind != "hosts",
+        _ => kind.to_ascii_lowercase().contains("xen") || kind == "VirtualDomain",
+    };
     // Only `is-managed="false"` on the primitive or its template counts. Pacemaker's other ways to
     // leave a resource alone are not read, so such a resource still counts as managed.
     let is_managed =

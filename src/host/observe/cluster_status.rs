@@ -1,13 +1,158 @@
-//! Asks Pacemaker for its status with `crm_mon`, which also shows whether it is running.
+//! Asks Pacemaker for its status and its node attributes, and reads whether our cluster is set up.
 
+use crate::core::cluster::ClusterReport;
+use crate::core::cluster::attributes::NodeAttributes;
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig};
+use crate::core::cluster::status::ClusterStatus;
+use crate::core::cluster::unattended::is_protected;
+use crate::core::drbd::Fencing;
+use crate::core::fencing::ClusterView;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::drbd;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::{fences, power_tab};
+use crate::msg;
 use crate::system::{Call, CallError, Output, System};
+use std::path::Path;
 use std::time::Duration;
+
+/// The time limit for each call of Pacemaker's other tools. It is short, because DRBD waits for its
+/// handlers.
+const TOOL_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) fn is_running(system: &dyn System) -> bool {
     crm_mon(system).is_ok_and(|output| output.is_success())
 }
 
+/// `None`: Pacemaker is not running, or its answer is not understood.
+pub(crate) fn status(system: &dyn System) -> Option<ClusterStatus> {
+    parse(&crm_mon(system).ok()?)
+}
+
+/// What the cluster proves about a host.
+pub(crate) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
+    match crm_mon(system) {
+        Err(CallError::NotFound(_)) => ClusterView::NoCluster,
+        answer => {
+            let status = answer.ok().as_ref().and_then(parse);
+            status.map_or(ClusterView::Unknown, |status| status.view_of(host))
+        }
+    }
+}
+
 /// Runs `crm_mon`, which fails if Pacemaker is not running.
-pub(crate) fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
+fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
     system.run(&Call::new("crm_mon", ["--output-as=xml"]).with_time_limit(Duration::from_secs(20)))
+}
+
+fn parse(output: &Output) -> Option<ClusterStatus> {
+    ClusterStatus::parse(&output.stdout).filter(|_| output.is_success())
+}
+
+/// After an error, the caller must assume that any data is old.
+pub(crate) fn attributes(system: &dyn System) -> Result<NodeAttributes, Message> {
+    let text = run_tool(system, "cibadmin", &["--query", "--scope", "nodes"])?;
+    NodeAttributes::parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
+}
+
+/// Runs one of Pacemaker's tools, and returns what it has printed.
+pub(crate) fn run_tool(
+    system: &dyn System,
+    program: &str,
+    words: &[&str],
+) -> Result<String, Message> {
+    let output =
+        system.run(&Call::new(program, words.iter().copied()).with_time_limit(TOOL_LIMIT))?;
+    if output.is_success() {
+        Ok(output.stdout)
+    } else {
+        Err(msg!("{}: {}", program, output.stderr.trim()))
+    }
+}
+
+/// What `setup ALL --cluster` has installed here. This runs no program.
+pub(crate) fn our_config(system: &dyn System) -> Option<ClusterConfig> {
+    let bytes = system.read(Path::new(COROSYNC_CONF)).ok()?;
+    ClusterConfig::parse(&String::from_utf8_lossy(&bytes))
+}
+
+/// `None` if our cluster is not set up here.
+pub(crate) fn report(system: &dyn System, drbd: &DrbdState) -> Option<ClusterReport> {
+    let config = our_config(system)?;
+    Some(ClusterReport {
+        members: config.names(),
+        has_watchdog: config.has_watchdog,
+        status: status(system),
+        switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
+        unprotected: unprotected_resources(system, drbd),
+        fences: fences::read(system),
+    })
+}
+
+/// The resources of drbd.conf that are not [protected](is_protected).
+pub(crate) fn unprotected_resources(system: &dyn System, drbd: &DrbdState) -> Vec<ResourceName> {
+    unprotected_with(drbd, fencing_in_force(system, drbd))
+}
+
+/// The same by drbd.conf alone, which runs no program.
+pub(crate) fn unprotected_in_file(drbd: &DrbdState) -> Vec<ResourceName> {
+    let resources = drbd.conf.resources.iter();
+    unprotected_with(
+        drbd,
+        resources.map(|it| it.options.fencing.clone()).collect(),
+    )
+}
+
+fn unprotected_with(drbd: &DrbdState, policies: Vec<Fencing>) -> Vec<ResourceName> {
+    let mut unprotected = Vec::new();
+    for (configured, fencing) in drbd.conf.resources.iter().zip(policies) {
+        let has_our_handler = drbd.conf.with_our_handler.contains(&configured.resource);
+        if !is_protected(configured, &fencing, has_our_handler) {
+            unprotected.push(configured.resource.clone());
+        }
+    }
+    unprotected
+}
+
+/// For each resource of drbd.conf. One that is down will get the policy of the file.
+pub(crate) fn fencing_in_force(system: &dyn System, drbd: &DrbdState) -> Vec<Fencing> {
+    let shown = drbd::parse_show_all(system.run(&drbd::argv::show_all()));
+    let mut policies = Vec::new();
+    for configured in &drbd.conf.resources {
+        let is_up = drbd
+            .kernel_replica(&configured.resource)
+            .is_some_and(|it| it.is_up());
+        let options = match drbd.major_version.filter(|_| is_up) {
+            Some(version) => drbd::running_options(system, version, configured, Some(&shown))
+                .map(|it| it.options),
+            None => Some(configured.options.clone()),
+        };
+        policies.push(options.map_or(Fencing::DontCare, |options| options.fencing));
+    }
+    policies
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn a_cluster_that_does_not_answer_is_not_taken_for_none() {
+        let beta: HostName = "dom0-beta".parse().unwrap();
+        let call = "crm_mon --output-as=xml";
+        let view = |system: FakeSystem| view_of_host(&system, &beta);
+        let system = FakeSystem::new;
+        assert_eq!(view(system().missing(call)), ClusterView::NoCluster);
+        assert_eq!(view(system().hangs(call)), ClusterView::Unknown);
+        assert_eq!(
+            view(system().answers(call, 102, "", "")),
+            ClusterView::Unknown
+        );
+        assert_eq!(
+            view(system().answers(call, 0, "not XML", "")),
+            ClusterView::Unknown
+        );
+    }
 }

@@ -200,7 +200,9 @@ impl DrbdState {
         {
             for peer in resource.peers.iter_mut().filter(|peer| peer.diskless) {
                 let names = shown.peers_that_break_no_tie(resource.resource.as_str());
-                peer.breaks_no_tie = peer.hosts.iter().any(|host| names.contains(&host.as_str()));
+                // What could not be read must not count for the quorum.
+                peer.breaks_no_tie = !shown.has(resource.resource.as_str())
+                    || peer.hosts.iter().any(|host| names.contains(&host.as_str()));
             }
         }
         self

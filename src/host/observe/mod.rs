@@ -4,7 +4,7 @@ mod absent_peers;
 mod block_layers;
 mod bridges;
 mod capacity;
-mod cib;
+pub(crate) mod cib;
 pub(crate) mod cluster_status;
 pub(crate) mod config_search;
 pub(crate) mod conflicts;

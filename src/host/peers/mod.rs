@@ -8,6 +8,7 @@
 //! [`Peers::ask_each`]), for [`Peers::inventories`], and a [`Peers::probe`], which only finds out
 //! whether a host is up.
 
+pub(crate) mod before_joining;
 mod probe;
 pub(crate) mod signs_of_life;
 

@@ -22,7 +22,9 @@ mod third_replicas;
 
 use crate::cli::common::Verbosity;
 use crate::core::advice::Advice;
+use crate::core::exit::failed;
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
@@ -63,6 +65,10 @@ pub(crate) fn run(
         // then passes to that host, or ends.
         let just_started = &[];
         placement::relocate_takeovers(context, &host_state, just_started);
+        // Without drbd.conf, a split brain would pass for nothing to recover.
+        if let Some(why) = host_state.drbd.conf_read_error() {
+            return Err(failed(Message::plain(why)));
+        }
         match domu {
             None => recover_all(context, &host_state),
             Some(domu) if host_state.knows_domu(context.system, domu) => {

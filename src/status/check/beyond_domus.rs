@@ -34,6 +34,7 @@ pub(super) fn findings(
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
         found.extend(power_switches(context.system, fleet));
+        found.extend(Finding::of_cluster(fleet));
     }
     found.extend(failed_disks(facts, &host_state));
     let managed = fleet::known_domus(context, &host_state);
@@ -66,7 +67,8 @@ fn power_switches(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
     facts.findings()
 }
 
-/// The failed disks here that belong to no checked domU, as on a standby.
+/// The failed disks here that belong to no checked domU, as on a standby. The check of a domU names
+/// only the failed disk of its peer, if both have failed.
 fn failed_disks(facts: &HostFacts<'_>, host_state: &HostState) -> Vec<Finding> {
     let checked = snapshots_in(facts.here);
     let mut found = Vec::new();
@@ -74,9 +76,10 @@ fn failed_disks(facts: &HostFacts<'_>, host_state: &HostState) -> Vec<Finding> {
         let name = &replica.resource;
         if let Some(configured) = host_state.drbd.configured_resource(name)
             && let Some(problem) = failed_disk_problem(replica, configured)
-            && checked
-                .iter()
-                .all(|snapshot| snapshot.any_replica(name).is_none())
+            && (!replica.peers_are_up_to_date()
+                || checked
+                    .iter()
+                    .all(|snapshot| snapshot.any_replica(name).is_none()))
         {
             found.push(Finding::of_failed_disk(&host_state.host, &problem));
         }

@@ -7,6 +7,7 @@ use crate::core::fleet::HostAnswer;
 use crate::core::health::CheckedDomu;
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::names::{has_host, unique};
 use crate::core::protocol::scope_word;
 use crate::core::status_file::MigrationState;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -42,8 +43,24 @@ pub(super) fn ask(
             |_| vec![],
         );
     }
-    let hosts = hosts_to_ask(host_state, here, domus, checks_all);
-    fleet::ask_transitively(context.system, here, hosts, &request, |there| {
+    let needed = hosts_to_ask(host_state, here, domus, checks_all);
+    // A third replica need not be in the table, nor accept the key. But its drbd.conf must agree.
+    let mut optional = Vec::new();
+    for replica in snapshots_in(here)
+        .iter()
+        .flat_map(|snapshot| &snapshot.replicas)
+        .filter(|_| checks_all)
+    {
+        for link in replica.links() {
+            optional.extend(
+                link.connected_host_with_disk()
+                    .filter(|host| !has_host(&needed, host))
+                    .cloned(),
+            );
+        }
+    }
+    let hosts = unique([needed, optional.clone()].concat());
+    let mut answers = fleet::ask_transitively(context.system, here, hosts, &request, |there| {
         there
             .state_entries
             .iter()
@@ -52,7 +69,9 @@ pub(super) fn ask(
             .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
             .map(|entry| entry.host.clone())
             .collect()
-    })
+    });
+    answers.retain(|asked| asked.answer.is_ok() || !has_host(&optional, &asked.host));
+    answers
 }
 
 /// The partners of these domUs, and the hosts that they went to or came from. With `checks_all`

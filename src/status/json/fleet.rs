@@ -25,6 +25,9 @@ struct FleetJson<'a> {
     /// What would stay down if a host died now.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     failover_risks: Vec<FailoverRiskJson<'a>>,
+    /// What keeps the cluster from failing over. The key is missing without a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_problems: Option<Vec<String>>,
 }
 
 /// One host in `status --fleet --json`.
@@ -119,6 +122,10 @@ pub(in crate::status) fn print_fleet(
         hosts,
         domus: domus.iter().map(fleet_domu).collect(),
         failover_risks,
+        cluster_problems: fleet.has_cluster().then(|| {
+            let problems = fleet.cluster_problems();
+            problems.iter().map(|it| it.headline().english()).collect()
+        }),
     };
     print(context, &report)
 }

@@ -62,9 +62,19 @@ impl<'a> MissingHosts<'a> {
         let may_hang = no_answer.is_silence()
             && self.fleet.sign_of_life(host).is_some()
             && self.fleet.check_does_not_answer(host).is_ok();
-        if may_hang && has_host(&self.switched_hosts, host) {
+        if !may_hang {
+            return note;
+        }
+        let mut condition = msg!("{} hangs", host);
+        if self.fleet.cluster_would_fence(host) {
+            let text = msg!("If it is dead, the cluster fences it within a minute.");
+            note.advice.push(Advice::Do(text));
+            // Corosync can outlive the rest of a host.
+            condition = msg!("{} still hangs after that", host);
+        }
+        if has_host(&self.switched_hosts, host) {
             let by_power = OwnCommand::FailoverByPower(host);
-            note.advice.push(by_power.as_fix_if(msg!("{} hangs", host)));
+            note.advice.push(by_power.as_fix_if(condition));
         }
         note
     }
@@ -89,8 +99,22 @@ impl<'a> MissingHosts<'a> {
                 [just_died].into_iter().chain(no_answer.advice.clone()),
             )
         } else {
-            Note::new(no_answer.describe(), self.advice_if_dead(host))
+            Note::new(no_answer.describe(), self.advice_for_silent_host(host))
         }
+    }
+
+    fn advice_for_silent_host(&self, host: &HostName) -> Vec<Advice> {
+        let Some(cluster) = self.fleet.cluster_advice(host) else {
+            return self.advice_if_dead(host);
+        };
+        let lines = cluster.advice.iter();
+        let mut advice: Vec<Advice> = lines
+            .map(|line| line.as_seen_from(&self.fleet.here.host))
+            .collect();
+        if cluster.needs_typed_failover {
+            advice.extend(self.advice_if_dead(host));
+        }
+        advice
     }
 
     /// The one command for a dead host. An earlier death is named again, because that host may have

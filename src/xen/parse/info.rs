@@ -16,6 +16,7 @@ pub struct XenInfo {
     /// The command line of the hypervisor.
     pub command_line: Option<String>,
     pub highest_cpu: Option<u32>,
+    pub total_memory_mib: Option<u64>,
 }
 
 /// Reads `xl info` (`%-22s : %s`) or `xm info` (`%-23s: %s`).
@@ -41,6 +42,7 @@ pub(crate) fn info(text: &str) -> Result<XenInfo, UnparsedOutput> {
             Some(_) => Some(number("free_memory")?),
             None => None,
         },
+        total_memory_mib: number("total_memory").ok(),
         virt_caps: caps.map(Iterator::collect),
         command_line: value("xen_commandline").map(String::from),
         highest_cpu: value("max_cpu_id").and_then(|id| id.parse().ok()),

@@ -344,7 +344,13 @@ impl Lab {
             .map_or("", |a| a.rsplit('/').next().unwrap_or(a));
         if matches!(
             name,
-            "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" | "domu"
+            "xen-migrate"
+                | "xen-drbd-auto"
+                | "migrate2"
+                | "xen-drbd"
+                | "domu"
+                | "hosts"
+                | "fence_xen_drbd"
         ) {
             let applets = Rc::clone(&self.applets.borrow());
             return Printed {

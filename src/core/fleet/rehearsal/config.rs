@@ -58,6 +58,16 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = needs.obstacle.clone() {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }
+        if let (Some(needed), Some(total)) = (needs.memory, self.hosts.capacity(host)?.total_memory)
+            && needed > total
+        {
+            let why = msg!(
+                "it needs {} MiB, and the whole machine has {}",
+                needed,
+                total
+            );
+            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        }
         self.missing_program(host)
             .or_else(|| self.network_obstacle(host, &needs.bridges))
     }

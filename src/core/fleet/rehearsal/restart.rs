@@ -32,7 +32,7 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
             dead: on.host,
         };
         if guest.config(on.host).is_none() {
-            risks.extend(config_with_other_name(hosts, domu, on));
+            risks.extend(missing_config(hosts, domu, on));
         } else if !hosts.stays_on_its_host(domu, on.host)
             && let Some(obstacle) = guest.restart_obstacle()
         {
@@ -45,9 +45,9 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
     risks
 }
 
-/// The risk for a running domU without a config, if the config with its disk has got another name.
-/// That file would start at boot in its place.
-fn config_with_other_name(
+/// The risk for a running domU without a config. If the config with its disk has got another name,
+/// that file would start at boot in its place.
+fn missing_config(
     hosts: &RehearsedHosts<'_>,
     domu: &Domu<'_>,
     on: &DomuOnHost<'_>,
@@ -57,12 +57,14 @@ fn config_with_other_name(
         on.exclusive_disks()
             .any(|disk| disk.is_primary() && config.resources.contains(disk.name()))
     };
-    let config = hosts
-        .inventory(on.host)?
-        .configs
-        .iter()
-        .find(has_its_disk)?;
-    let why = msg!("{} is the config of {}", config.path, config.domu);
+    let why = match hosts.inventory(on.host)?.configs.iter().find(has_its_disk) {
+        Some(config) => msg!("{} is the config of {}", config.path, config.domu),
+        // A config with an error is a problem of its own, and a visitor starts again at home.
+        None if on.is_home() && on.snapshot.is_none_or(|it| it.config.found().is_none()) => {
+            msg!("it has no config")
+        }
+        None => return None,
+    };
     let obstacle = FailoverObstacle::CannotBoot(on.host.clone(), why);
     Some(RestartRisk {
         domu: domu.name.clone(),

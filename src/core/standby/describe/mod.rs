@@ -18,6 +18,7 @@
 mod config;
 mod keeping;
 
+use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::domu_list::{ListedDomu, ListedEntry, ReceivedLists};
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::{Placement, Whereabouts};
@@ -162,6 +163,10 @@ fn full_record(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<Liste
         ..previous.cloned().unwrap_or_default()
     };
     update_volumes_in_use(&mut record, facts);
+    record.used_before_leaving = match previously_kept {
+        Some(previous) if record.resources_in_use.is_empty() => previous.last_used_disks(),
+        _ => UsedDisks::default(),
+    };
     config::update_record(&mut record, facts);
 
     // A domU without DRBD resources has no standby.

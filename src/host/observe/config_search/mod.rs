@@ -62,8 +62,7 @@ impl HostState {
             searched += paths.len();
             let has_valid = files.iter().any(|file| file.definition().is_ok());
             if has_valid && self.may_all_be_clones(system, domu, &files) {
-                let later = self.files_for(system, &all_paths[searched..], domu);
-                files.extend(later.into_iter().filter(|file| file.definition().is_ok()));
+                files.extend(self.files_for(system, &all_paths[searched..], domu));
             }
             if let Some((config, disks)) = self.choose_config(system, domu, &files) {
                 return (Some(config), disks);

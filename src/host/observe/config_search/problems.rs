@@ -1,14 +1,21 @@
 //! Names the config files of this host that no start would use, for `status` and `check`.
 
+use std::io::ErrorKind;
+use std::path::Path;
+
 use super::folder_of;
 use super::parsed_file::ParsedFile;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::RivalConfigs;
+use crate::core::domu_config::rivals::UsedDisks;
+use crate::core::domu_list::other_owners_of;
 use crate::core::inventory::{ConfigSummary, HostProblem};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::names::DomuName;
+use crate::core::names::join;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{DiskSnapshot, own_resources_of};
+use crate::core::storage::DiskSnapshot;
+use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -35,21 +42,19 @@ impl HostState {
             .collect()
     }
 
-    /// `disk_of_other_domu` for the first disk that a domU with this config would write to.
+    /// `why_disks_are_foreign` for the disks of this config.
     pub(crate) fn why_config_is_foreign(
         &self,
         system: &dyn System,
         config: &ConfigSummary,
     ) -> Option<Message> {
-        self.disk_of_other_domu(
-            system,
-            &config.domu,
-            &config.path,
-            config.first_written_resource()?,
-        )
+        let (_, disks) = self.find_config(system, &config.domu);
+        self.why_disks_are_foreign(system, &config.domu, &config.path, &disks)
     }
 
-    /// `disk_of_other_domu` for the first of these disks that the domU would write to.
+    /// Why the file at `path` does not start `domu` by itself: it writes to a disk on which another
+    /// domU has last run. Guests may have further disks in common, but not their first, and none
+    /// that the other one needs at boot.
     pub(crate) fn why_disks_are_foreign(
         &self,
         system: &dyn System,
@@ -57,25 +62,41 @@ impl HostState {
         path: &str,
         disks: &[DiskSnapshot],
     ) -> Option<Message> {
-        let written = own_resources_of(disks.iter().filter(|disk| disk.writable));
-        self.disk_of_other_domu(system, domu, path, written.first()?)
+        let written = disks
+            .iter()
+            .filter(|disk| disk.writable && disk.is_on_drbd());
+        for (position, disk) in written.enumerate() {
+            let wanted = UsedDisks::of(std::slice::from_ref(disk));
+            if wanted.is_empty() {
+                continue;
+            }
+            for (owner, record) in other_owners_of(self.all_lists(system), &wanted, domu) {
+                if (position == 0 || record.starts_at_boot)
+                    && self.still_has(system, owner, &wanted)
+                {
+                    let name = match wanted.volumes.first() {
+                        Some(volume) => volume.path.clone(),
+                        None => format!("DRBD {}", join(&wanted.resources, ", ")),
+                    };
+                    return Some(msg!(
+                        "{} gives {} the disk of {}, {}, so it does not start at boot; correct that file",
+                        path,
+                        domu,
+                        owner,
+                        name
+                    ));
+                }
+            }
+        }
+        None
     }
 
-    /// Why the boot does not start `domu` from the file at `path`, if its first `disk` is that of
-    /// another domU.
-    fn disk_of_other_domu(
-        &self,
-        system: &dyn System,
-        domu: &DomuName,
-        path: &str,
-        disk: &ResourceName,
-    ) -> Option<Message> {
-        let owner = self.own_list(system).other_owner_of(disk, domu)?;
-        // After a rename, the list still has the old name, and no config has.
-        let (_, disks_of_owner) = self.find_config(system, owner);
-        own_resources_of(&disks_of_owner).contains(&disk).then(|| {
-            msg!("{} gives {} the disk of {}, DRBD {}, so it does not start at boot; correct that file", path, domu, owner, disk)
-        })
+    /// Whether the domU's config has these disks, or may have. After a rename, a list still has
+    /// the old name, and no config has.
+    fn still_has(&self, system: &dyn System, domu: &DomuName, wanted: &UsedDisks) -> bool {
+        let (config, disks) = self.find_config(system, domu);
+        config.is_some_and(|config| config.read_error.is_some())
+            || wanted.is_part_of(&UsedDisks::of(&disks))
     }
 
     /// A problem for each config with an error. Those at the `reported` paths are left out, and so
@@ -94,6 +115,16 @@ impl HostState {
                 || configs.any(|config| config.path == path && config.rivals.is_none())
         };
         let mut problems = Vec::new();
+        for folder in FOLDERS {
+            if let Err(why) = system.list(Path::new(folder))
+                && why.kind() != ErrorKind::NotFound
+            {
+                problems.push(HostProblem::new(
+                    msg!("cannot read {}: {}", folder, why),
+                    None,
+                ));
+            }
+        }
         for file in &self.config_index(system).faulty {
             if let Err(why) = file.definition()
                 && !is_reported(file.path())

@@ -4,8 +4,10 @@ use super::parsed_file::ParsedFile;
 use super::{folder_of, is_named_after};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::{RivalConfigs, RivalFile, UsedDisks};
+use crate::core::domu_list::DomuList;
 use crate::core::domu_list::ListedDomu;
 use crate::core::names::DomuName;
+use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -66,8 +68,12 @@ impl HostState {
                 |file: &&&ParsedFile| file.is_for(&domu) && folder_of(file.path()) == folder;
             files.extend(faulty.iter().filter(is_rival));
             files.sort_by(|one, other| one.path().cmp(other.path()));
-            if !later.is_empty() && self.may_all_be_clones(system, &domu, files.iter().copied()) {
+            if self.may_all_be_clones(system, &domu, files.iter().copied()) {
                 files.extend(later);
+                let is_later = |file: &&&ParsedFile| {
+                    file.is_for(&domu) && is_searched_after(file.path(), folder)
+                };
+                files.extend(faulty.iter().filter(is_later));
             }
             found.extend(self.rivals_of(system, &domu, &files));
         }
@@ -87,17 +93,11 @@ impl HostState {
             return None;
         }
         let records = self.list_records(system, domu);
-        let listed_digests: Vec<_> = records
-            .iter()
-            .flat_map(|record| &record.config)
-            .map(|config| &config.digest)
-            .collect();
         let rival = |file: &&ParsedFile| RivalFile {
             path: file.path().to_string(),
             digest: file.text.digest(),
             is_named_after_domu: is_named_after(file.path(), domu),
             has_listed_name: has_listed_name(&records, file.path()),
-            has_listed_text: listed_digests.contains(&&file.text.digest()),
             is_in_later_folder: folder_of(file.path()) != folder_of(files[0].path()),
             disks: file
                 .definition()
@@ -126,25 +126,37 @@ impl HostState {
                 return vec![UsedDisks::of(disks)];
             }
         }
-        records.retain(|record| !record.resources_in_use.is_empty());
-        let used = |record: &ListedDomu| UsedDisks {
-            resources: record.resources_in_use.iter().cloned().collect(),
-            volumes: record.volumes_in_use.clone(),
-        };
-        records.into_iter().map(used).collect()
+        // What it had before it left a host counts only until a list has its disks since.
+        if records
+            .iter()
+            .any(|record| !record.resources_in_use.is_empty())
+        {
+            records.retain(|record| !record.resources_in_use.is_empty());
+        }
+        let used = records.iter().map(|record| record.last_used_disks());
+        used.filter(|disks| !disks.is_empty()).collect()
     }
 
     /// The domU in this host's own list, and in those of the others.
     fn list_records(&self, system: &dyn System, domu: &DomuName) -> Vec<&ListedDomu> {
-        let lists = self
-            .received_lists(system)
+        self.all_lists(system)
+            .filter_map(|list| list.current_record(domu))
+            .collect()
+    }
+
+    pub(super) fn all_lists(&self, system: &dyn System) -> impl Iterator<Item = &DomuList> {
+        self.received_lists(system)
             .values()
-            .chain([self.own_list(system)]);
-        lists.filter_map(|list| list.current_record(domu)).collect()
+            .chain([self.own_list(system)])
     }
 }
 
 fn has_listed_name(records: &[&ListedDomu], path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     records.iter().any(|record| record.config_file_name == name)
+}
+
+fn is_searched_after(path: &str, folder: &str) -> bool {
+    let mut from_folder = FOLDERS.iter().skip_while(|it| **it != folder);
+    from_folder.any(|later| *later != folder && *later == folder_of(path))
 }

@@ -185,6 +185,7 @@ pub(crate) fn take_inventory(
         // Added by the commands that need them.
         accepts_commands: false,
         notifier: None,
+        cluster: None,
         failover_refusals: BTreeMap::new(),
         unmanaged_domains: vec![],
         disk_users: vec![],

@@ -13,6 +13,26 @@ use xen_drbd::core::xen::Toolstack;
 /// about 2 real ones.
 const PACE: f64 = 0.3;
 
+/// In the words of a scenario's `--- fleet`.
+const FIVE_HOSTS: &str = "\
+host dom0-alpha 9 xl
+host dom0-beta 9 xl
+host dom0-gamma 9 xl
+host dom0-delta 9 xl
+host dom0-epsilon 9 xl
+introduce
+resource web 1 dom0-alpha,dom0-beta,dom0-gamma
+resource mail 2 dom0-gamma,dom0-delta,dom0-epsilon
+domu web 512 dom0-alpha,dom0-beta,dom0-gamma drbd:web,xvda,w
+domu mail 512 dom0-gamma,dom0-delta,dom0-epsilon drbd:mail,xvda,w
+table dom0-alpha: web dom0-beta,dom0-gamma
+table dom0-gamma: mail dom0-delta,dom0-epsilon
+auto dom0-alpha web
+auto dom0-gamma mail
+starts dom0-alpha web
+starts dom0-gamma mail
+";
+
 #[derive(Debug, Args)]
 pub struct New {
     /// The directory, which is created
@@ -35,6 +55,9 @@ pub struct New {
     /// With the drbd.conf of docs/pacemaker.md
     #[arg(long)]
     pacemaker: bool,
+    /// With a BMC for each host in power-tab.txt
+    #[arg(long)]
+    switches: bool,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -45,6 +68,8 @@ enum Preset {
     Pair,
     /// Three hosts, one domU with three replicas and a quorum; always DRBD 9
     Three,
+    /// Five hosts, two domUs with three replicas each; always DRBD 9
+    Five,
     /// Two hosts, two domUs on logical volumes of one resource with two Primaries
     Lvm,
     /// The pair before its first migration: no keys, no table, the domU is stopped
@@ -63,13 +88,14 @@ impl New {
             disks: word("drbd"),
             pace: PACE,
             pacemaker: false,
+            switches: false,
         }
     }
 }
 
 pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     let generation = match new.drbd.as_str() {
-        _ if matches!(new.preset, Preset::Three) => DrbdVersion::V9,
+        _ if matches!(new.preset, Preset::Three | Preset::Five) => DrbdVersion::V9,
         "8.3" => DrbdVersion::V83,
         "8.4" => DrbdVersion::V84,
         _ => DrbdVersion::V9,
@@ -92,6 +118,7 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             lab.configure("web", |conf| conf.quorum = true);
             lab
         }
+        Preset::Five => as_fault(sim::script::set_up(FIVE_HOSTS).map_err(std::io::Error::other))?,
         Preset::Lvm => Lab::on_one_resource(generation, toolstack, &Form::Volume),
         Preset::Fresh => before_setup(Lab::pair(generation, toolstack, form)),
     };
@@ -102,6 +129,9 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             host.root_ssh = true;
         }
     });
+    if new.switches {
+        sim::programs::fence_agents::write_power_tables(&lab);
+    }
     if new.pacemaker {
         lab.with(|f| f.has_handlers = true);
         for resource in lab.fleet().resources {

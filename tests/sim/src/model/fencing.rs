@@ -63,7 +63,7 @@ impl Fleet {
         self.resume(host, resource, peer);
     }
 
-    fn resume(&mut self, host: &str, resource: &str, peer: &str) {
+    pub(crate) fn resume(&mut self, host: &str, resource: &str, peer: &str) {
         let link = self.link_mut(host, resource, peer);
         if link.is_some_and(|link| std::mem::take(&mut link.suspended)) {
             self.log(format!("{host}: {resource} writes again"));

@@ -8,6 +8,7 @@ use crate::processes::Folder;
 use crate::programs::Printed;
 use crate::{Action, Lab};
 use std::io;
+use std::process::Command;
 
 /// The names, and a hint for each that is refused.
 const HOST_COMMANDS: [(&str, &str); 22] = [
@@ -81,6 +82,15 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 /// Runs a replacement. `None` if there is none for this name.
 pub(crate) fn run(folder: &Folder, host: &str, name: &str, args: &[&str]) -> Option<Printed> {
     let (_, instead) = HOST_COMMANDS.iter().find(|(ours, _)| *ours == name)?;
+    // A test whose hosts have real services puts this script there, as it does for DRBD's handlers.
+    let services = folder.dir().join("systemctl");
+    if name == "systemctl" && services.exists() {
+        let ended = Command::new(services).arg(host).args(args).status();
+        return Some(Printed::fail(
+            ended.ok().and_then(|status| status.code()).unwrap_or(1),
+            "",
+        ));
+    }
     let done = match meant(name, args) {
         Some(Power::Off) => folder.power_off(host),
         Some(Power::Cycle) => reboot(folder, host),

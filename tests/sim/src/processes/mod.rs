@@ -59,7 +59,9 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 18] = [
+pub const SIMULATED: [&str; 20] = [
+    "fence_apc_snmp",
+    "fence_ipmilan",
     "dmsetup",
     "pvs",
     "pvmove",

@@ -118,7 +118,12 @@ fn perform(
     let words: Vec<&str> = argv.iter().skip(1).map(String::as_str).collect();
     let receives = words.iter().find(|word| !word.starts_with('-')) == Some(&"migrate-receive");
     let printer = EventPrinter(session);
+    let mut input = Vec::new();
+    if name.starts_with("fence_") && words.is_empty() {
+        let _ = session.unlocked(|| std::io::stdin().read_to_end(&mut input));
+    }
     let ctx = Ctx {
+        input: &input,
         watch: (name == "drbdsetup").then_some(&printer as &dyn Watching),
         // xl survives the death of its caller only if its messages go to a file.
         log: fs::metadata("/proc/self/fd/2")

@@ -143,6 +143,11 @@ fn action(
         "suspend-io" | "resume-io" => {
             let replica = f.replica_mut(host, name).expect("just seen");
             replica.suspended_by_user = command == "suspend-io";
+            if command == "resume-io" {
+                for peer in peers_of(f, host, target) {
+                    f.resume(host, name, &peer);
+                }
+            }
             Printed::ok("")
         }
         "invalidate" => {

@@ -3,11 +3,27 @@
 //! Each host has a BMC at the address `HOST-bmc`, and two power supplies: on `pdu-a` and `pdu-b`,
 //! at the plug that has its name. The password of all is `lab-only`.
 
+use crate::Lab;
 use crate::programs::{Ctx, Printed};
 use std::collections::BTreeMap;
 
 const OPTIONS: [&str; 6] = ["action", "ip", "lanplus", "password", "plug", "username"];
 const PDUS: [&str; 2] = ["pdu-a", "pdu-b"];
+
+/// Gives every host a power-tab.txt with the BMCs of all.
+pub fn write_power_tables(lab: &Lab) {
+    lab.with(|fleet| {
+        let names = fleet.hosts.keys();
+        let table: String = names
+            .map(|host| format!("{host} fence_ipmilan ip={host}-bmc password=lab-only\n"))
+            .collect();
+        for host in fleet.hosts.values_mut() {
+            let _ = host
+                .files
+                .write("/etc/xen/power-tab.txt", table.as_bytes(), 0o600);
+        }
+    });
+}
 
 pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Printed {
     if args == ["-o", "metadata"] {

@@ -1,7 +1,7 @@
 //! Small programs (`hostname`, `ip`, `ssh-keygen` and so on), and the files in `/proc` and `/sys`.
 
 use crate::Lab;
-use crate::programs::{Ctx, Printed, drbd_text};
+use crate::programs::{Ctx, Printed, drbd_text, pacemaker};
 use xen_drbd::core::drbd::DrbdVersion;
 
 pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
@@ -48,7 +48,11 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("ssh-keygen", ["-R", _]) => Printed::ok(""),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
-        ("crm_mon" | "cibadmin" | "crm_attribute", args) => return pacemaker(ctx, name, args),
+        (
+            "crm_mon" | "cibadmin" | "crm_attribute" | "crm_node" | "stonith_admin" | "systemctl"
+            | "modprobe" | "mkdir" | "ln",
+            args,
+        ) => return pacemaker::run(ctx, name, args),
         _ => return None,
     };
     Some(printed)
@@ -104,34 +108,6 @@ fn read_device(ctx: &Ctx<'_>, input: &str) -> Printed {
     } else {
         Printed::fail(1, format!("dd: cannot read {input}\n"))
     }
-}
-
-/// Pacemaker is not simulated. Its programs print files that the test has written; without these
-/// files Pacemaker is not installed. Node attributes are kept in one of them.
-fn pacemaker(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
-    const VIEW: &str = "/var/lib/pacemaker/crm_mon.xml";
-    const NODES: &str = "/var/lib/pacemaker/nodes.xml";
-    let read = |host: &str, path: &str| ctx.lab.with(|f| f.host(host).files.text(path));
-    read(ctx.host, VIEW)?;
-    let nodes = read(ctx.host, NODES).unwrap_or_default();
-    let changed = match (name, args) {
-        ("crm_mon", _) => return Some(cat(ctx, VIEW)),
-        ("cibadmin", ["--query", ..]) => {
-            return Some(Printed::ok(format!("<nodes>\n{nodes}</nodes>\n")));
-        }
-        ("cibadmin", ["--delete", .., pair]) => {
-            let lines = nodes.lines().filter(|line| !line.contains(pair));
-            lines.map(|line| format!("{line}\n")).collect()
-        }
-        ("crm_attribute", ["--node", node, "--name", name, "--update", value]) => format!(
-            "{nodes}<node uname=\"{node}\"><nvpair id=\"{node}-{name}\" name=\"{name}\" value=\"{value}\"/></node>\n"
-        ),
-        _ => return Some(Printed::fail(64, "")),
-    };
-    let hosts: Vec<String> = ctx.lab.with(|f| f.hosts.keys().cloned().collect());
-    let hosts = hosts.iter().filter(|host| read(host, VIEW).is_some());
-    hosts.for_each(|host| ctx.lab.write(host, NODES, &changed));
-    Some(Printed::ok(""))
 }
 
 /// The policies of the host, or that of one domain.

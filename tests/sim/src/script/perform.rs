@@ -3,6 +3,7 @@
 use super::actions::{Trigger, action, trigger};
 use super::fleet;
 use super::words::{command, millis};
+use crate::programs::pacemaker;
 use crate::{Lab, Ran};
 
 /// Returns the result if the line is a command. An error is a mistake in the line itself.
@@ -26,6 +27,8 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         ["hide", host, path] => rename(lab, host, path, &format!("{path}.hidden"))?,
         ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
         ["rename", old, new] => crate::rename::rename_host(lab, old, new)?,
+        ["pacemaker"] => pacemaker::install(lab),
+        ["node", node, state] => pacemaker::set_state(lab, node, state)?,
         ["pass", time] => lab.pass(millis(time)?),
         ["wait", time] => lab.wait(millis(time)?),
         _ => match trigger(line)? {

@@ -1,0 +1,101 @@
+//! What the hosts have noted in the cluster's configuration, as attributes of its nodes. These
+//! outlive the host that they are about, and the one that has written them.
+
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, join};
+use crate::msg;
+
+/// The host has old data of the resource whose name follows. DRBD records that only on the Primary
+/// that went on alone. If that one dies, the old disk is still shown as UpToDate.
+const OLD_DATA_PREFIX: &str = "xen-drbd-old-data-";
+
+/// The resources on which the host would go on writing if it were cut off.
+pub(crate) const UNPROTECTED: &str = "xen-drbd-unprotected";
+
+/// The value of [`UNPROTECTED`] without any. No resource can have this name.
+const NO_RESOURCES: &str = "(none)";
+
+/// The value of [`UNPROTECTED`] from a host that cannot read its DRBD.
+pub(crate) const UNKNOWN_RESOURCES: &str = "(unknown)";
+
+/// The domUs of this fenced host have been started elsewhere.
+pub(crate) const FAILED_OVER: &str = "xen-drbd-failed-over";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NodeAttributes(Vec<NodeAttribute>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeAttribute {
+    pub host: HostName,
+    /// Its XML id.
+    pub id: String,
+    pub name: String,
+    pub value: String,
+}
+
+pub(crate) fn old_data_name(resource: &ResourceName) -> String {
+    format!("{OLD_DATA_PREFIX}{resource}")
+}
+
+pub(crate) fn unprotected_value(resources: &[ResourceName]) -> String {
+    match resources {
+        [] => NO_RESOURCES.to_string(),
+        _ => join(resources, " "),
+    }
+}
+
+impl NodeAttributes {
+    /// Each attribute is an `<nvpair>` inside the `<node>` whose `uname` is the host.
+    pub(crate) fn parse(text: &str) -> Option<NodeAttributes> {
+        let document = roxmltree::Document::parse(text).ok()?;
+        let pairs = document
+            .descendants()
+            .filter(|node| node.has_tag_name("nvpair"));
+        let attributes = pairs.filter_map(|pair| {
+            let host = pair.ancestors().find_map(|node| node.attribute("uname"));
+            Some(NodeAttribute {
+                host: host?.parse().ok()?,
+                id: pair.attribute("id")?.to_string(),
+                name: pair.attribute("name")?.to_string(),
+                value: pair.attribute("value")?.to_string(),
+            })
+        });
+        Some(NodeAttributes(attributes.collect()))
+    }
+
+    pub(crate) fn find(&self, host: &HostName, name: &str) -> Option<&NodeAttribute> {
+        self.0
+            .iter()
+            .find(|it| it.name == name && it.host.same_host(host))
+    }
+
+    /// All notes of old data, each with its resource.
+    pub(crate) fn old_data_notes(&self) -> Vec<(ResourceName, &NodeAttribute)> {
+        let resource_of =
+            |note: &NodeAttribute| note.name.strip_prefix(OLD_DATA_PREFIX)?.parse().ok();
+        self.0
+            .iter()
+            .filter_map(|note| Some((resource_of(note)?, note)))
+            .collect()
+    }
+
+    /// Says who has noted that the host's data is old, and when. `None`: nobody has.
+    pub(crate) fn why_old(&self, host: &HostName, resource: &ResourceName) -> Option<Message> {
+        let note = self.find(host, &old_data_name(resource))?;
+        Some(msg!(
+            "the data of DRBD {} here is old ({})",
+            resource,
+            note.value
+        ))
+    }
+
+    /// Whether the host has said that it stops writing to this resource when it is cut off.
+    pub(crate) fn was_protected(&self, host: &HostName, resource: &ResourceName) -> bool {
+        let unprotected = self.find(host, UNPROTECTED);
+        unprotected.is_some_and(|list| {
+            list.value
+                .split(' ')
+                .all(|name| resource != name && name != UNKNOWN_RESOURCES)
+        })
+    }
+}

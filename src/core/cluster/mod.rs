@@ -1,0 +1,37 @@
+//! What Pacemaker shows of the hosts, and the cluster that `setup ALL --cluster` makes of them.
+//!
+//! That cluster *watches hosts*: it decides who is alive and switches the others off, and knows no
+//! domU. A host that leaves it cleanly keeps running its domUs, so only a completed fence proves
+//! anything there. A fence *stands* from its completion until its host shows life again. It is then
+//! taken out of Pacemaker's history, so that it can never count twice.
+//!
+//! * [`status`] reads `crm_mon`, and [`attributes`] what the hosts have noted about each other.
+//! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
+//! * [`unattended`] has the rules for a failover without a person.
+
+pub(crate) mod attributes;
+pub(crate) mod config;
+pub(crate) mod plan;
+pub mod status;
+pub mod unattended;
+
+use crate::core::names::{HostName, ResourceName};
+use serde::{Deserialize, Serialize};
+use status::ClusterStatus;
+use unattended::FenceRecord;
+
+/// What a host on which the cluster is set up tells `status --fleet` and `check`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterReport {
+    /// The hosts of its corosync.conf.
+    pub members: Vec<HostName>,
+    pub has_watchdog: bool,
+    /// `None`: Pacemaker does not answer there.
+    pub status: Option<ClusterStatus>,
+    /// The hosts for which its power-tab.txt has a switch.
+    pub switched_hosts: Vec<HostName>,
+    /// See [`unattended::is_protected`].
+    pub unprotected: Vec<ResourceName>,
+    pub fences: Vec<FenceRecord>,
+}

@@ -1,0 +1,421 @@
+//! Decides what `setup ALL --cluster` installs, or why it must not, and whether it can be undone.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, Member, is_placeholder};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::power::POWER_TAB;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// What one host shows before the cluster is set up or removed.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct MemberFacts {
+    pub has_pacemaker: bool,
+    pub has_sbd: bool,
+    /// sbd is set up with a disk, which is somebody else's work.
+    pub has_sbd_device: bool,
+    pub has_softdog: bool,
+    pub corosync_conf: Option<String>,
+    /// The SHA-256 of Corosync's key.
+    pub key_digest: Option<String>,
+    /// The resources in Pacemaker that are not ours.
+    pub other_resources: Vec<String>,
+    pub online_nodes: Vec<HostName>,
+    /// The hosts for which power-tab.txt has a switch.
+    pub switched_hosts: Vec<HostName>,
+    /// The addresses from which it connects to each of the others.
+    pub sources: BTreeMap<HostName, Vec<IpAddr>>,
+    /// The addresses of the others in drbd.conf.
+    pub drbd_addresses: Vec<(HostName, IpAddr)>,
+    pub has_drbd9: bool,
+    pub unprotected: Vec<ResourceName>,
+    /// The resources whose writes wait for our handler when they lose a peer.
+    pub waiting_for_cluster: Vec<ResourceName>,
+}
+
+/// All hosts of the fleet, each with its facts.
+pub(crate) struct ClusterFacts(pub Vec<(HostName, MemberFacts)>);
+
+impl MemberFacts {
+    pub(crate) fn our_config(&self) -> Option<ClusterConfig> {
+        ClusterConfig::parse(self.corosync_conf.as_deref()?)
+    }
+
+    fn has_foreign_cluster(&self) -> bool {
+        let has_foreign_conf = self
+            .corosync_conf
+            .as_deref()
+            .is_some_and(|text| !is_placeholder(text));
+        self.our_config().is_none() && (has_foreign_conf || !self.other_resources.is_empty())
+    }
+}
+
+impl ClusterFacts {
+    /// The cluster for these hosts, or all that speaks against it. A watchdog that is set up stays.
+    pub(crate) fn plan(&self, wants_watchdog: bool) -> Result<ClusterConfig, Vec<Note>> {
+        let installed: Vec<ClusterConfig> = self
+            .0
+            .iter()
+            .filter_map(|(_, facts)| facts.our_config())
+            .collect();
+        let has_watchdog = wants_watchdog || installed.iter().any(|config| config.has_watchdog);
+
+        if has_watchdog && self.0.len() < 3 {
+            let text = msg!(
+                "A watchdog needs three hosts: of two that are cut off, neither would reset itself."
+            );
+            return Err(vec![text.into()]);
+        }
+
+        let mut obstacles = self.obstacles_of_software(has_watchdog);
+        obstacles.extend(self.obstacles_of_fencing(has_watchdog));
+        obstacles.extend(self.retired_but_online());
+        let Some(first_link) = self.first_link() else {
+            let text = msg!(
+                "The hosts have no common network: each must reach all others from one address."
+            );
+            obstacles.push(text.into());
+            return Err(obstacles);
+        };
+        let config = ClusterConfig {
+            members: self.members(&installed, &first_link),
+            has_watchdog,
+        };
+        if self.needs_restart(&config) {
+            obstacles.extend(self.other_resources_would_stop());
+        }
+        if obstacles.is_empty() {
+            Ok(config)
+        } else {
+            Err(obstacles)
+        }
+    }
+
+    /// Whether Corosync must get new files. It is then restarted on all hosts.
+    pub(crate) fn needs_restart(&self, config: &ClusterConfig) -> bool {
+        let (text, digest) = (Some(config.corosync_conf()), &self.0[0].1.key_digest);
+        let differs =
+            |facts: &MemberFacts| facts.corosync_conf != text || facts.key_digest != *digest;
+        digest.is_none() || !self.hosts_where(differs).is_empty()
+    }
+
+    /// What speaks against removing the cluster.
+    pub(crate) fn obstacles_to_removal(&self) -> Vec<Note> {
+        let mut obstacles = Vec::from_iter(self.other_resources_would_stop());
+        obstacles.extend(self.retired_but_online());
+        for (host, facts) in &self.0 {
+            if facts.our_config().is_some() && !facts.waiting_for_cluster.is_empty() {
+                let what = msg!(
+                    "{}: without the cluster, the death of a standby would freeze the domUs on: {}",
+                    host,
+                    join(&facts.waiting_for_cluster, ", ")
+                );
+                let advice = msg!(
+                    "Set fencing resource-only; in drbd.conf again, then run: {}",
+                    "drbdadm adjust all"
+                );
+                obstacles.push(Note::new(what, [Advice::Do(advice)]));
+            }
+        }
+        obstacles
+    }
+
+    pub(crate) fn hosts_where(&self, is_meant: impl Fn(&MemberFacts) -> bool) -> Vec<HostName> {
+        let meant = self.0.iter().filter(|(_, facts)| is_meant(facts));
+        meant.map(|(host, _)| host.clone()).collect()
+    }
+
+    /// One note for all hosts that have the same obstacle.
+    fn note_for(
+        &self,
+        has_it: impl Fn(&MemberFacts) -> bool,
+        what: Message,
+        advice: Option<Advice>,
+    ) -> Option<Note> {
+        let hosts = self.hosts_where(has_it);
+        (!hosts.is_empty()).then(|| Note::new(msg!("{}: {}", join(hosts, ", "), what), advice))
+    }
+
+    fn obstacles_of_software(&self, has_watchdog: bool) -> Vec<Note> {
+        let install = |packages| {
+            let command = format!("apt install {packages}");
+            Some(Advice::Do(msg!("Run there: {}", Message::command(command))))
+        };
+        let notes = [
+            self.note_for(
+                |facts| !facts.has_pacemaker,
+                msg!("Pacemaker is not installed"),
+                install("pacemaker pacemaker-cli-utils"),
+            ),
+            self.note_for(
+                MemberFacts::has_foreign_cluster,
+                msg!(
+                    "there is a cluster that xen-migrate has not made; see {} and crm_mon",
+                    COROSYNC_CONF
+                ),
+                None,
+            ),
+            self.note_for(
+                |facts| has_watchdog && !facts.has_sbd,
+                msg!("sbd is not installed"),
+                install("sbd"),
+            ),
+            self.note_for(
+                |facts| has_watchdog && facts.has_sbd_device,
+                msg!("sbd is set up with a disk, which xen-migrate has not done"),
+                None,
+            ),
+            self.note_for(
+                |facts| has_watchdog && facts.has_softdog,
+                msg!("softdog is loaded; it hangs with Dom0's kernel, while the domUs go on"),
+                Some(Advice::Do(msg!(
+                    "Run there: {}",
+                    Message::command("modprobe -r softdog")
+                ))),
+            ),
+        ];
+        notes.into_iter().flatten().collect()
+    }
+
+    fn obstacles_of_fencing(&self, has_watchdog: bool) -> Vec<Note> {
+        let mut notes = Vec::new();
+        for (host, facts) in self.0.iter().filter(|_| !has_watchdog) {
+            let mut lacking = self.hosts_where(|_| true);
+            lacking.retain(|other| other != host && !has_host(&facts.switched_hosts, other));
+            if !lacking.is_empty() {
+                let what = msg!(
+                    "{}: {} has no switch for {}",
+                    host,
+                    POWER_TAB,
+                    join(lacking, ", ")
+                );
+                notes.push(Note::from(what));
+            }
+        }
+        if let Some(last) = notes.last_mut() {
+            last.advice
+                .push(Advice::See("man power-tab.txt".to_string()));
+            if self.0.len() > 2 {
+                last.advice.push(Advice::Do(msg!(
+                    "For hosts without a switch, add: {}",
+                    "--watchdog"
+                )));
+            }
+        }
+        notes
+    }
+
+    /// A member that is left behind would fence the others, or reset itself.
+    fn retired_but_online(&self) -> Vec<Note> {
+        let fleet = self.hosts_where(|_| true);
+        let ours = self
+            .0
+            .iter()
+            .filter(|(_, facts)| facts.our_config().is_some());
+        let mut retired = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
+        retired.retain(|host| !has_host(&fleet, host));
+        let note = |host: &HostName| {
+            let leave = Advice::If(
+                msg!("it is retired"),
+                "systemctl disable --now pacemaker corosync".to_string(),
+            );
+            Note::new(
+                msg!("{} is in the cluster, but no longer in the fleet", host),
+                [leave.on(host)],
+            )
+        };
+        retired.into_iter().map(note).collect()
+    }
+
+    fn other_resources_would_stop(&self) -> Option<Note> {
+        let ours = self
+            .0
+            .iter()
+            .filter(|(_, facts)| facts.our_config().is_some());
+        let others = unique(ours.flat_map(|(_, facts)| &facts.other_resources));
+        let what = msg!(
+            "This stops Pacemaker, and with it these resources: {}",
+            join(&others, ", ")
+        );
+        (!others.is_empty()).then(|| {
+            Note::new(
+                what,
+                [Advice::Do(msg!("Remove them from the cluster first."))],
+            )
+        })
+    }
+
+    /// For each host, the address from which it reaches all others. All are IPv4, or all IPv6.
+    fn first_link(&self) -> Option<Vec<IpAddr>> {
+        let common_address = |(_, facts): &(HostName, MemberFacts), is_ipv4: bool| {
+            let lists = facts.sources.values();
+            let is_common = |address: &IpAddr| lists.clone().all(|list| list.contains(address));
+            let mut addresses = lists.clone().flatten().copied();
+            let has_all_routes = lists.len() + 1 == self.0.len();
+            addresses.find(|address| {
+                has_all_routes && address.is_ipv4() == is_ipv4 && is_common(address)
+            })
+        };
+        let link = |is_ipv4| {
+            self.0
+                .iter()
+                .map(|host| common_address(host, is_ipv4))
+                .collect()
+        };
+        [true, false].into_iter().find_map(link)
+    }
+
+    /// DRBD's addresses, if each host has just one, and they are another network.
+    fn second_link(&self, first_link: &[IpAddr]) -> Option<Vec<IpAddr>> {
+        let mut link: Vec<IpAddr> = Vec::new();
+        for (host, _) in &self.0 {
+            let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
+            let own = named.filter(|(name, _)| name.same_host(host));
+            let [address] = unique(own.map(|(_, address)| *address))[..] else {
+                return None;
+            };
+            if first_link.contains(&address)
+                || link
+                    .iter()
+                    .any(|other| other.is_ipv4() != address.is_ipv4())
+            {
+                return None;
+            }
+            link.push(address);
+        }
+        Some(link)
+    }
+
+    /// A host keeps its id, because Pacemaker stores the notes of old data under it.
+    fn members(&self, installed: &[ClusterConfig], first_link: &[IpAddr]) -> Vec<Member> {
+        let second_link = self.second_link(first_link);
+        let known: Vec<&Member> = installed
+            .iter()
+            .flat_map(|config| &config.members)
+            .collect();
+        let mut members = Vec::new();
+        for (position, (host, _)) in self.0.iter().enumerate() {
+            let mut addresses = vec![first_link[position]];
+            addresses.extend(second_link.as_ref().map(|link| link[position]));
+            let before = known.iter().find(|member| member.name == *host);
+            members.push(Member {
+                name: host.clone(),
+                id: before.map_or(0, |member| member.id),
+                addresses,
+            });
+        }
+        members.sort_by_key(|member| member.name.clone());
+        let last_id = known.iter().map(|member| member.id).max().unwrap_or(0);
+        for (member, id) in members
+            .iter_mut()
+            .filter(|member| member.id == 0)
+            .zip(last_id + 1..)
+        {
+            member.id = id;
+        }
+        members.sort_by_key(|member| member.id);
+        members
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Hosts with a switch each, at 192.0.2.N, and with DRBD at 198.51.100.N.
+    fn fleet(names: &[&str]) -> ClusterFacts {
+        let hosts: Vec<HostName> = names.iter().map(|name| name.parse().unwrap()).collect();
+        let number = |host: &HostName| host.as_str().as_bytes()[0];
+        let facts_of = |host: &HostName| {
+            let others = hosts.iter().filter(|other| *other != host).cloned();
+            MemberFacts {
+                has_pacemaker: true,
+                has_sbd: true,
+                switched_hosts: hosts.clone(),
+                sources: others
+                    .clone()
+                    .map(|it| (it, vec![[192, 0, 2, number(host)].into()]))
+                    .collect(),
+                drbd_addresses: others
+                    .map(|it| (it.clone(), [198, 51, 100, number(&it)].into()))
+                    .collect(),
+                ..MemberFacts::default()
+            }
+        };
+        ClusterFacts(
+            hosts
+                .iter()
+                .map(|host| (host.clone(), facts_of(host)))
+                .collect(),
+        )
+    }
+
+    fn install(facts: &mut ClusterFacts, config: &ClusterConfig) {
+        for (_, facts) in facts
+            .0
+            .iter_mut()
+            .filter(|(host, _)| config.has_member(host))
+        {
+            facts.corosync_conf = Some(config.corosync_conf());
+            facts.key_digest = Some("digest".to_string());
+        }
+    }
+
+    #[test]
+    fn the_plan_is_the_same_on_every_host_and_can_be_repeated() {
+        let config = fleet(&["b", "c"]).plan(false).unwrap();
+        assert_eq!(config.members[0].addresses.len(), 2);
+        let mut again = fleet(&["c", "b"]);
+        assert_eq!(again.plan(false).unwrap(), config);
+        assert!(again.needs_restart(&config));
+        install(&mut again, &config);
+        assert!(!again.needs_restart(&again.plan(false).unwrap()));
+    }
+
+    #[test]
+    fn a_new_host_takes_no_id_and_no_watchdog_away() {
+        let before = fleet(&["b", "c", "d"]).plan(true).unwrap();
+        let mut grown = fleet(&["a", "b", "d"]);
+        install(&mut grown, &before);
+        let after = grown.plan(false).unwrap();
+        let ids: Vec<_> = after
+            .members
+            .iter()
+            .map(|it| (it.name.as_str(), it.id))
+            .collect();
+        assert_eq!(ids, [("b", 1), ("d", 3), ("a", 4)]);
+        assert!(after.has_watchdog);
+
+        grown.0[1].1.online_nodes = before.names();
+        assert!(grown.plan(false).is_err(), "c would be left behind");
+    }
+
+    #[test]
+    fn what_others_have_put_into_our_cluster_is_not_stopped() {
+        let mut facts = fleet(&["a", "b"]);
+        let config = facts.plan(false).unwrap();
+        install(&mut facts, &config);
+        facts.0[0].1.other_resources = vec!["address".to_string()];
+        assert!(facts.plan(false).is_ok());
+        assert_eq!(facts.obstacles_to_removal().len(), 1);
+        facts.0[1].1.key_digest = None;
+        assert!(facts.plan(false).is_err());
+    }
+
+    #[test]
+    fn drbd_cables_between_pairs_are_no_second_link() {
+        let mut facts = fleet(&["a", "b", "c"]);
+        facts.0[0].1.drbd_addresses[0].1 = [203, 0, 113, 2].into();
+        let config = facts.plan(false).unwrap();
+        assert!(
+            config
+                .members
+                .iter()
+                .all(|member| member.addresses.len() == 1)
+        );
+    }
+}

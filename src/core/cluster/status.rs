@@ -1,0 +1,286 @@
+//! Reads the state of the cluster from the XML of `crm_mon`.
+
+use crate::core::fencing::{ClusterView, PeerInCluster};
+use crate::core::names::HostName;
+use roxmltree::{Document, Node};
+use serde::{Deserialize, Serialize};
+
+/// The cluster as one host sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterStatus {
+    pub has_quorum: bool,
+    pub has_fencing: bool,
+    /// It has the resource `ocf:xen-drbd:hosts`.
+    pub watches_hosts: bool,
+    pub nodes: Vec<ClusterNode>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterNode {
+    /// corosync.conf may have it with a domain and drbd.conf without, or the other way round.
+    pub name: HostName,
+    pub state: NodeState,
+    /// Our resource runs there, and Pacemaker manages it.
+    pub is_watching: bool,
+    /// Pacemaker's history has a completed fence of this host.
+    pub was_fenced: bool,
+    /// The history has a fence that has failed.
+    pub has_failed_fence: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeState {
+    Online,
+    /// It is lost, and not fenced yet.
+    Unclean,
+    /// It was fenced, has left cleanly, or has never joined.
+    Offline,
+    /// It is joining, or runs Corosync alone.
+    #[serde(other)]
+    Pending,
+}
+
+impl ClusterNode {
+    pub(crate) fn has_vote(&self) -> bool {
+        matches!(self.state, NodeState::Online | NodeState::Pending)
+    }
+}
+
+impl ClusterStatus {
+    pub(crate) fn parse(text: &str) -> Option<ClusterStatus> {
+        let document = Document::parse(text).ok()?;
+        let elements = |tag: &'static str| {
+            document
+                .descendants()
+                .filter(move |it| it.has_tag_name(tag))
+        };
+        let has_option = |name| elements("cluster_options").any(|it| is_true(it, name));
+        let our_resources: Vec<Node<'_, '_>> =
+            elements("resource").filter(is_hosts_resource).collect();
+
+        let mut nodes = Vec::new();
+        for element in elements("node").filter(|it| it.has_attribute("online")) {
+            let Some(name) = element.attribute("name") else {
+                continue;
+            };
+            let has_fence = |status| {
+                elements("fence_event").any(|event| {
+                    event.attribute("target") == Some(name)
+                        && event.attribute("status") == Some(status)
+                        && event.attribute("action") != Some("on")
+                })
+            };
+            let is_watching = our_resources.iter().any(|resource| {
+                is_true(*resource, "managed")
+                    && resource
+                        .children()
+                        .any(|on| on.attribute("name") == Some(name))
+            });
+            if let Ok(name) = name.parse() {
+                nodes.push(ClusterNode {
+                    name,
+                    state: node_state(element),
+                    is_watching,
+                    was_fenced: has_fence("success"),
+                    has_failed_fence: has_fence("failed"),
+                });
+            }
+        }
+        Some(ClusterStatus {
+            has_quorum: elements("current_dc").any(|it| is_true(it, "with_quorum")),
+            // Pacemaker 3.0.2 renamed the option.
+            has_fencing: has_option("stonith-enabled") || has_option("fencing-enabled"),
+            watches_hosts: !our_resources.is_empty(),
+            nodes,
+        })
+    }
+
+    pub(crate) fn node(&self, host: &HostName) -> Option<&ClusterNode> {
+        self.nodes.iter().find(|node| node.name.same_host(host))
+    }
+
+    /// What the cluster proves about a host.
+    pub(crate) fn view_of(&self, host: &HostName) -> ClusterView {
+        let node = self.node(host);
+        // Such a cluster will neither fence that host, nor start anything there.
+        if self.watches_hosts && node.is_none() {
+            return ClusterView::NoCluster;
+        }
+        if !self.has_quorum {
+            return ClusterView::Unknown;
+        }
+        ClusterView::Quorum(node.map_or(PeerInCluster::Unclear, |node| self.judge(node)))
+    }
+
+    fn judge(&self, node: &ClusterNode) -> PeerInCluster {
+        // Without fencing, a host that is offline may only be cut off.
+        let is_offline = node.state == NodeState::Offline && self.has_fencing;
+        match node.state {
+            NodeState::Online => PeerInCluster::Online,
+            // A cluster that runs the domUs itself has stopped them before their host has left.
+            _ if is_offline && (node.was_fenced || !self.watches_hosts) => PeerInCluster::Down,
+            _ if is_offline => PeerInCluster::Left,
+            _ if self.watches_hosts => PeerInCluster::AwaitsFence,
+            _ => PeerInCluster::Unclear,
+        }
+    }
+
+    /// Whether the cluster proves that no domU runs on the host.
+    pub(crate) fn is_down(&self, host: &HostName) -> bool {
+        self.view_of(host) == ClusterView::Quorum(PeerInCluster::Down)
+    }
+
+    /// The host that does the failover for all. If it dies, the next one takes its place.
+    pub(crate) fn coordinator(&self) -> Option<&HostName> {
+        let online = self
+            .nodes
+            .iter()
+            .filter(|node| node.state == NodeState::Online);
+        online
+            .filter(|node| node.is_watching)
+            .map(|node| &node.name)
+            .min()
+    }
+}
+
+fn is_true(element: Node<'_, '_>, attribute: &str) -> bool {
+    element.attribute(attribute) == Some("true")
+}
+
+/// Older versions write `ocf::xen-drbd:hosts`.
+fn is_hosts_resource(resource: &Node<'_, '_>) -> bool {
+    let agent = resource.attribute("resource_agent");
+    agent.is_some_and(|agent| agent.ends_with(":xen-drbd:hosts"))
+}
+
+fn node_state(node: Node<'_, '_>) -> NodeState {
+    let flags = ["online", "unclean", "pending"].map(|name| node.attribute(name));
+    match flags {
+        [_, Some("true"), _] => NodeState::Unclean,
+        [Some("true"), Some("false"), Some("false")] => NodeState::Online,
+        [Some("false"), Some("false"), Some("false")] => NodeState::Offline,
+        _ => NodeState::Pending,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use PeerInCluster::{AwaitsFence, Down, Left, Online, Unclear};
+
+    const FENCING: &str = r#"stonith-enabled="true""#;
+    const OFFLINE: &str = r#"online="false" unclean="false" pending="false""#;
+    const LOST: &str = r#"online="false" unclean="true" pending="false""#;
+    const WELL: &str = r#"online="true" unclean="false" pending="false""#;
+    const WATCHING: &str = r#"<resource resource_agent="ocf:xen-drbd:hosts" managed="true"><node name="beta"/></resource>"#;
+
+    fn status(options: &str, quorum: &str, beta: &str, more: &str) -> ClusterStatus {
+        let text = format!(
+            r#"<pacemaker-result><summary><current_dc with_quorum="{quorum}"/><cluster_options {options}/></summary>
+            <nodes><node name="alpha" {WELL}/><node name="beta" {beta}/></nodes>{more}</pacemaker-result>"#
+        );
+        ClusterStatus::parse(&text).unwrap()
+    }
+
+    fn beta() -> HostName {
+        "beta".parse().unwrap()
+    }
+
+    #[test]
+    fn in_a_cluster_of_domus_a_host_that_was_fenced_or_has_left_is_down() {
+        let just_lost = r#"online="true" unclean="true" pending="false""#;
+        let boots = r#"online="false" unclean="false" pending="true""#;
+        for (options, state, expected) in [
+            (FENCING, OFFLINE, Down),
+            (r#"fencing-enabled="true""#, OFFLINE, Down),
+            (FENCING, LOST, Unclear),
+            (FENCING, just_lost, Unclear),
+            (FENCING, boots, Unclear),
+            (FENCING, r#"online="false""#, Unclear),
+            (FENCING, WELL, Online),
+            (r#"stonith-enabled="false""#, OFFLINE, Unclear),
+            ("", OFFLINE, Unclear),
+        ] {
+            let status = status(options, "true", state, "");
+            assert_eq!(
+                status.view_of(&beta()),
+                ClusterView::Quorum(expected),
+                "{options} {state}"
+            );
+            assert_eq!(status.is_down(&beta()), expected == Down);
+        }
+        assert_eq!(
+            status(FENCING, "false", OFFLINE, "").view_of(&beta()),
+            ClusterView::Unknown
+        );
+    }
+
+    #[test]
+    fn in_a_cluster_of_hosts_only_a_completed_fence_counts() {
+        for (state, event, expected) in [
+            (
+                OFFLINE,
+                r#"target="beta" action="off" status="success""#,
+                Down,
+            ),
+            (
+                OFFLINE,
+                r#"target="beta" action="off" status="failed""#,
+                Left,
+            ),
+            (
+                OFFLINE,
+                r#"target="beta" action="off" status="pending""#,
+                Left,
+            ),
+            (
+                OFFLINE,
+                r#"target="beta" action="on" status="success""#,
+                Left,
+            ),
+            (
+                OFFLINE,
+                r#"target="alpha" action="off" status="success""#,
+                Left,
+            ),
+            (
+                LOST,
+                r#"target="beta" action="off" status="success""#,
+                AwaitsFence,
+            ),
+            (
+                WELL,
+                r#"target="beta" action="off" status="success""#,
+                Online,
+            ),
+        ] {
+            let status = status(
+                FENCING,
+                "true",
+                state,
+                &format!("{WATCHING}<fence_event {event}/>"),
+            );
+            assert_eq!(
+                status.view_of(&beta()),
+                ClusterView::Quorum(expected),
+                "{state} {event}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_host_that_watches_coordinates() {
+        assert_eq!(
+            status(FENCING, "true", WELL, WATCHING).coordinator(),
+            Some(&beta())
+        );
+        assert_eq!(status(FENCING, "true", LOST, WATCHING).coordinator(), None);
+        let unmanaged = WATCHING.replace(r#"managed="true""#, r#"managed="false""#);
+        assert_eq!(
+            status(FENCING, "true", WELL, &unmanaged).coordinator(),
+            None
+        );
+    }
+}

@@ -1,0 +1,196 @@
+//! The rules for a failover without a person. They come on top of those of a typed one.
+
+use crate::core::advice::Advice;
+use crate::core::cluster::attributes::NodeAttributes;
+use crate::core::cluster::status::ClusterStatus;
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Fencing, Replica, ResourceConfig, Role, Suspension};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::status_file::Moment;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// How long DRBD may take to notice that a fenced host is gone, in seconds. A connection after that
+/// is a sign of life.
+const TIME_TO_NOTICE: u64 = 120;
+
+/// The seconds before a failover is tried again. They double with each attempt, up to the second.
+const FIRST_RETRY: u64 = 15;
+const SLOWEST_RETRY: u64 = 300;
+
+/// What one host has done about a fence that stands.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceRecord {
+    pub host: HostName,
+    pub first_seen: Moment,
+    /// The failover is complete, whichever host has done it.
+    pub is_done: bool,
+    /// The failovers that this host has run, and that have left something undone.
+    pub failed_attempts: u32,
+    pub next_attempt: Moment,
+    /// What the last of them has said.
+    pub complaints: Vec<Complaint>,
+}
+
+/// A paragraph of a failover's output, with the command at its end, if it has one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Complaint {
+    pub text: String,
+    pub command: Option<String>,
+}
+
+impl Complaint {
+    /// Adds a line of output. Wrapped lines are joined, because `status` wraps them anew.
+    pub(crate) fn add_line(complaints: &mut Vec<Complaint>, line: &str) {
+        let line = line.trim();
+        let (text, command) = match line.find(": xen-") {
+            Some(colon) => (&line[..colon], Some(line[colon + 2..].to_string())),
+            None => (line, None),
+        };
+        match complaints.last_mut() {
+            Some(last) if last.command.is_none() && command.is_none() => {
+                last.text += &format!(" {text}")
+            }
+            _ => complaints.push(Complaint {
+                text: text.to_string(),
+                command,
+            }),
+        }
+    }
+
+    pub(crate) fn as_advice(&self) -> Advice {
+        let text = Message::plain(&self.text);
+        Advice::Do(match &self.command {
+            Some(command) => msg!("{}: {}", text, Message::command(command)),
+            None => text,
+        })
+    }
+}
+
+impl FenceRecord {
+    pub(crate) fn new(host: HostName, now: Moment) -> FenceRecord {
+        FenceRecord {
+            host,
+            first_seen: now,
+            is_done: false,
+            failed_attempts: 0,
+            next_attempt: now,
+            complaints: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_due(&self, now: Moment) -> bool {
+        // A clock that was set back must not postpone it.
+        let wait = self.next_attempt.0.saturating_sub(now.0);
+        !self.is_done && (wait == 0 || wait > SLOWEST_RETRY)
+    }
+
+    pub(crate) fn is_incomplete(&self) -> bool {
+        !self.is_done && self.failed_attempts > 0
+    }
+
+    /// Whether DRBD may still show its connection from before the fence. A failover ends only once
+    /// that is gone.
+    pub(crate) fn is_recent(&self, now: Moment) -> bool {
+        !self.is_done
+            && self.failed_attempts == 0
+            && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
+    }
+
+    pub(crate) fn note_failure(&mut self, now: Moment, complaints: Vec<Complaint>) {
+        let wait = FIRST_RETRY << self.failed_attempts.min(5);
+        self.next_attempt = Moment(now.0 + wait.min(SLOWEST_RETRY));
+        self.failed_attempts += 1;
+        self.complaints = complaints;
+    }
+}
+
+/// Whether every write that a Primary of this resource confirms is on its peers too, or else the
+/// cluster knows that they are old. That takes protocol C, and a handler that stops the writes.
+pub(crate) fn is_protected(
+    configured: &ResourceConfig,
+    in_force: &Fencing,
+    has_our_handler: bool,
+) -> bool {
+    let mut peers = configured.peers.iter();
+    let is_synchronous = peers.all(|peer| peer.diskless || peer.protocol.is_none());
+    is_synchronous && has_our_handler && *in_force == Fencing::Stonith
+}
+
+/// Whether the writes of a Primary wait for an answer about a lost peer. DRBD 8 does not say why it
+/// has suspended them, but after an answer it shows that peer as Outdated.
+pub(crate) fn is_stalled_by_fencing(replica: &Replica, configured: &ResourceConfig) -> bool {
+    let may_be_fencing =
+        |why: &Suspension| matches!(why, Suspension::Fencing | Suspension::Unexplained);
+    let is_unanswered =
+        |link: &DrbdLink<'_>| !link.is_connected() && !link.is_diskless && !link.is_outdated();
+    configured.options.fencing == Fencing::Stonith
+        && replica.role == Role::Primary
+        && replica.is_up_to_date()
+        && !replica.suspended.is_empty()
+        && replica.suspended.iter().all(may_be_fencing)
+        && links(replica, Some(configured)).iter().any(is_unanswered)
+}
+
+/// Disks that are to go on without dead hosts.
+pub(crate) struct DisksWithoutPeers<'a> {
+    pub dead_hosts: &'a [HostName],
+    /// The resources that may be used only because those hosts are dead.
+    pub resources: &'a [ResourceName],
+    pub has_shared_resource: bool,
+    /// The resources that drbd.conf here does not [protect](is_protected). What a dead host has
+    /// noted of its own can be half a minute old.
+    pub unprotected_here: Vec<ResourceName>,
+}
+
+impl DisksWithoutPeers<'_> {
+    /// A note of old data is a further reason, which also holds for a person.
+    pub(crate) fn why_it_needs_a_person(
+        &self,
+        status: &ClusterStatus,
+        attributes: &NodeAttributes,
+    ) -> Option<Message> {
+        for host in self.dead_hosts {
+            if !status.watches_hosts || !status.is_down(host) {
+                return Some(msg!("the cluster has not fenced {}", host));
+            }
+            if self.has_shared_resource {
+                return Some(msg!(
+                    "a domU on a shared resource is not started unattended"
+                ));
+            }
+            if let Some(name) = self.resources.iter().find(|name| {
+                !attributes.was_protected(host, name) || self.unprotected_here.contains(name)
+            }) {
+                return Some(msg!(
+                    "{} may have confirmed writes that DRBD {} here lacks: it did not have the cluster's handlers and protocol C",
+                    host,
+                    name
+                ));
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_slow_down_but_never_end() {
+        let mut now = Moment(1000);
+        let mut record = FenceRecord::new("alpha".parse().unwrap(), now);
+        let mut waits = Vec::new();
+        for _ in 0..100 {
+            assert!(record.is_due(now));
+            record.note_failure(now, Vec::new());
+            assert!(!record.is_due(now));
+            waits.push(record.next_attempt.0 - now.0);
+            now = record.next_attempt;
+        }
+        assert_eq!(waits[..7], [15, 30, 60, 120, 240, 300, 300]);
+        assert!(record.is_due(Moment(0)), "after the clock was set back");
+    }
+}

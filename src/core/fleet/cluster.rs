@@ -1,0 +1,337 @@
+//! Whether the cluster would fail a dead host over now, and what it does about one that is missing.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::ClusterReport;
+use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
+use crate::core::cluster::unattended::{Complaint, is_stalled_by_fencing};
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::fleet::Fleet;
+use crate::core::inventory::Inventory;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::power::POWER_TAB;
+use crate::msg;
+
+/// What the cluster does about a host that does not answer.
+pub(crate) struct ClusterAdvice {
+    pub advice: Vec<Advice>,
+    /// Otherwise the cluster starts its domUs, has started them, or says what they need.
+    pub needs_typed_failover: bool,
+}
+
+impl Fleet {
+    fn cluster_reports(&self) -> Vec<(&HostName, &ClusterReport)> {
+        let inventories = self.inventories().into_iter();
+        inventories
+            .filter_map(|it| Some((&it.host, it.cluster.as_ref()?)))
+            .collect()
+    }
+
+    pub(crate) fn has_cluster(&self) -> bool {
+        !self.cluster_reports().is_empty()
+    }
+
+    /// The cluster as a host with a quorum sees it.
+    fn cluster_status(&self) -> Option<&ClusterStatus> {
+        let mut reports = self.cluster_reports().into_iter();
+        reports.find_map(|(_, report)| report.status.as_ref().filter(|status| status.has_quorum))
+    }
+
+    /// Whether the hosts that are online would keep their quorum without one of them.
+    pub(crate) fn has_vote_to_spare(&self) -> bool {
+        self.cluster_status().is_some_and(|status| {
+            let voting = status.nodes.iter().filter(|node| node.has_vote());
+            let (votes, all) = (voting.count(), status.nodes.len());
+            votes == all || (votes.saturating_sub(1)) * 2 > all
+        })
+    }
+
+    /// Whether the cluster would lose its quorum with this host.
+    pub(super) fn needs_vote_of(&self, host: &HostName) -> bool {
+        let node = self.cluster_status().and_then(|status| status.node(host));
+        node.is_some_and(ClusterNode::has_vote) && !self.has_vote_to_spare()
+    }
+
+    /// What would keep the cluster from failing over a host that answers now.
+    pub(crate) fn cluster_problems(&self) -> Vec<Diagnostic> {
+        if !self.has_cluster() {
+            return Vec::new();
+        }
+        let mut problems = Vec::new();
+        let mut add = |subject: Subject, mut note: Note| {
+            for advice in &mut note.advice {
+                *advice = advice.as_seen_from(&self.here.host);
+            }
+            problems.push(Diagnostic::new(subject, Severity::Warning, note));
+        };
+        for note in self.problems_of_whole_cluster() {
+            add(Subject::Cluster, note);
+        }
+        for inventory in self.inventories() {
+            if let Some(note) = self.membership_problem(inventory) {
+                add(Subject::from(&inventory.host), note);
+            }
+        }
+        for (host, report) in self.cluster_reports() {
+            let mut lacking = report.members.clone();
+            lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
+            if !lacking.is_empty() && !report.has_watchdog {
+                let what = msg!(
+                    "it cannot fence {}: {} has no usable switch",
+                    join(lacking, ", "),
+                    POWER_TAB
+                );
+                add(
+                    host.into(),
+                    Note::new(what, [OwnCommand::Check.as_see().on(host)]),
+                );
+            }
+        }
+        problems
+    }
+
+    /// For `check`. In `status`, each of these hosts has a problem of its own, which says more.
+    pub(crate) fn pending_fences(&self) -> Vec<Diagnostic> {
+        let mut problems = Vec::new();
+        for node in self.cluster_status().iter().flat_map(|it| &it.nodes) {
+            if node.state == NodeState::Unclean {
+                let what = msg!("it has lost {}, and has not fenced it yet", node.name);
+                let note = Note::new(what, [OwnCommand::StatusOfFleet.as_see()]);
+                problems.push(Diagnostic::new(Subject::Cluster, Severity::Warning, note));
+            }
+        }
+        problems
+    }
+
+    fn problems_of_whole_cluster(&self) -> Vec<Note> {
+        let mut notes = Vec::new();
+        let reports = self.cluster_reports();
+        let hosts_where = |is_meant: fn(&ClusterReport) -> bool| {
+            let mut hosts: Vec<&HostName> = reports
+                .iter()
+                .filter(|(_, it)| is_meant(it))
+                .map(|(host, _)| *host)
+                .collect();
+            // Every host is to print the same.
+            hosts.sort();
+            join(hosts, ", ")
+        };
+
+        let without_quorum =
+            hosts_where(|report| report.status.as_ref().is_some_and(|it| !it.has_quorum));
+        if !without_quorum.is_empty() {
+            let what = msg!(
+                "no quorum on {}: nothing fails over there, and a domU stalls if its standby dies",
+                without_quorum
+            );
+            let joining = Advice::Do(msg!("A host that has just booted may still be joining."));
+            let see = Advice::See("corosync-quorumtool".to_string());
+            notes.push(Note::new(what, [joining, see]));
+        }
+        if self
+            .cluster_status()
+            .is_some_and(|status| !status.has_fencing || !status.watches_hosts)
+        {
+            let what =
+                msg!("its fencing is disabled or its resource is missing, so nothing fails over");
+            notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+        }
+        let unprotected_hosts = hosts_where(|report| !report.unprotected.is_empty());
+        if !unprotected_hosts.is_empty() {
+            let mut resources: Vec<&ResourceName> =
+                reports.iter().flat_map(|(_, it)| &it.unprotected).collect();
+            resources.sort();
+            resources.dedup();
+            let what = msg!(
+                "no unattended failover on DRBD {}: the cluster's handlers or protocol C are not in force on {}",
+                join(resources, ", "),
+                unprotected_hosts
+            );
+            notes.push(Note::new(what, [OwnCommand::ProposeCluster.as_see()]));
+        }
+        notes
+    }
+
+    /// Why the cluster does not watch this host.
+    fn membership_problem(&self, inventory: &Inventory) -> Option<Note> {
+        let host = &inventory.host;
+        let Some(report) = &inventory.cluster else {
+            // A tiebreaker need not be a member.
+            let has_disks = inventory
+                .configured
+                .iter()
+                .any(|it| !it.has_no_disk_at_all());
+            let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
+            return has_disks.then(|| Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+        };
+        let Some(status) = &report.status else {
+            let what = msg!(
+                "Pacemaker is not running: its domUs do not fail over, and stall if their standby dies"
+            );
+            let start = Advice::If(
+                msg!("it was not stopped on purpose"),
+                "systemctl start pacemaker".to_string(),
+            );
+            return Some(Note::new(what, [start.on(host)]));
+        };
+        let is_watching = status.node(host).is_some_and(|node| node.is_watching);
+        if status.has_quorum && status.watches_hosts && !is_watching {
+            let what = msg!("Pacemaker does not run the resource xen-drbd-hosts there");
+            return Some(Note::new(
+                what,
+                [Advice::See("crm_mon -1 -r -f".to_string())],
+            ));
+        }
+        None
+    }
+
+    /// The host in a cluster that is able to fence, and to fail over.
+    fn watched_node(&self, host: &HostName) -> Option<(&ClusterStatus, &ClusterNode)> {
+        let status = self
+            .cluster_status()
+            .filter(|status| status.watches_hosts && status.has_fencing)?;
+        Some((status, status.node(host)?))
+    }
+
+    pub(crate) fn cluster_would_fence(&self, host: &HostName) -> bool {
+        self.watched_node(host)
+            .is_some_and(|(_, node)| matches!(node.state, NodeState::Online | NodeState::Unclean))
+    }
+
+    /// What becomes of a silent host and its domUs. `None` without a cluster.
+    pub(crate) fn cluster_advice(&self, dead: &HostName) -> Option<ClusterAdvice> {
+        let reports = self.cluster_reports();
+        if !reports
+            .iter()
+            .any(|(_, report)| has_host(&report.members, dead))
+        {
+            return None;
+        }
+        let Some((status, node)) = self.watched_node(dead) else {
+            return Some(self.advice_without_fence(dead, msg!("The cluster cannot fence it now.")));
+        };
+        if status.is_down(dead) {
+            return Some(self.advice_after_fence(dead, status));
+        }
+        if !self.cluster_would_fence(dead) {
+            return Some(self.advice_without_fence(
+                dead,
+                msg!("It had left the cluster, so it is not fenced."),
+            ));
+        }
+
+        let mut advice = vec![Advice::Do(match node.state {
+            NodeState::Online => {
+                msg!("The cluster still hears it. If it is dead, it is fenced within a minute.")
+            }
+            _ if node.has_failed_fence => {
+                msg!("The cluster has failed to fence it, and keeps trying.")
+            }
+            _ => msg!("The cluster is fencing it, and then starts its domUs."),
+        })];
+        advice.extend(self.sentence_of_stalled_domus(dead));
+        if node.state == NodeState::Unclean {
+            let confirm = format!("stonith_admin --confirm {}", node.name);
+            advice.push(Advice::If(msg!("{} is switched off", dead), confirm));
+        }
+        Some(ClusterAdvice {
+            advice,
+            needs_typed_failover: false,
+        })
+    }
+
+    fn advice_after_fence(&self, dead: &HostName, status: &ClusterStatus) -> ClusterAdvice {
+        let mut records = Vec::new();
+        for (host, report) in self.cluster_reports() {
+            let of_dead_host = report
+                .fences
+                .iter()
+                .filter(|record| record.host.same_host(dead));
+            records.extend(of_dead_host.map(|record| (host, record)));
+        }
+        let mut advice = Vec::new();
+        let mut needs_typed_failover = false;
+        if records.iter().any(|(_, record)| record.is_done) {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, and the failover is complete."
+            )));
+            let mut reports = self.cluster_reports().into_iter();
+            if let Some((host, _)) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead)) {
+                let power_on =
+                    OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
+                advice.push(power_on.on(host));
+            }
+            advice.push(OwnCommand::Rebalance.as_fix().once_host_is_up(dead));
+        } else if let Some((host, record)) =
+            records.iter().find(|(_, record)| record.is_incomplete())
+        {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it. The failover is incomplete, and {} keeps trying:",
+                host
+            )));
+            advice.extend(record.complaints.iter().map(Complaint::as_advice));
+        } else if let Some(host) = status.coordinator() {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, and {} is doing the failover.",
+                host
+            )));
+        } else {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, but no host does the failover."
+            )));
+            needs_typed_failover = true;
+        }
+        advice.extend(self.sentence_of_stalled_domus(dead));
+        ClusterAdvice {
+            advice,
+            needs_typed_failover,
+        }
+    }
+
+    /// For a host that nobody is going to fence.
+    fn advice_without_fence(&self, dead: &HostName, why: Message) -> ClusterAdvice {
+        let mut advice = vec![Advice::Do(why)];
+        advice.extend(self.sentence_of_stalled_domus(dead));
+        for inventory in self.inventories() {
+            let stalled = resources_stalled_by(inventory, dead);
+            if !stalled.is_empty() {
+                let resume = format!("drbdadm resume-io {}", join(stalled, " "));
+                advice
+                    .push(Advice::If(msg!("{} is switched off", dead), resume).on(&inventory.host));
+            }
+        }
+        ClusterAdvice {
+            advice,
+            needs_typed_failover: true,
+        }
+    }
+
+    fn sentence_of_stalled_domus(&self, dead: &HostName) -> Option<Advice> {
+        let mut domus: Vec<&DomuName> = Vec::new();
+        for inventory in self.inventories() {
+            let stalled = resources_stalled_by(inventory, dead);
+            let configs = inventory.configs.iter();
+            let on_them = configs
+                .filter(|config| config.resources.iter().any(|name| stalled.contains(&name)));
+            domus.extend(on_them.map(|config| &config.domu));
+        }
+        let text = msg!(
+            "These are stalled, because their writes wait for it: {}",
+            join(&domus, ", ")
+        );
+        (!domus.is_empty()).then_some(Advice::Do(text))
+    }
+}
+
+/// The resources on a host whose writes wait until `dead` is fenced.
+fn resources_stalled_by<'a>(inventory: &'a Inventory, dead: &HostName) -> Vec<&'a ResourceName> {
+    let mut stalled = Vec::new();
+    for configured in inventory.configured.iter().filter(|it| it.has_host(dead)) {
+        let replica = inventory.replica(&configured.resource);
+        if replica.is_some_and(|it| is_stalled_by_fencing(it, configured)) {
+            stalled.push(&configured.resource);
+        }
+    }
+    stalled
+}

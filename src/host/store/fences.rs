@@ -1,0 +1,42 @@
+//! Stores what this host has done about each fence that stands. Without the file, a failover that
+//! is not complete is tried again at once.
+//!
+//! A second file exists while Pacemaker has our resource started here.
+
+use crate::core::cluster::unattended::FenceRecord;
+use crate::core::message::Message;
+use crate::msg;
+use crate::system::System;
+use std::path::Path;
+
+const PATH: &str = "/run/xen-migrate/fences.json";
+
+const WATCHING_MARK: &str = "/run/xen-migrate/watching-hosts";
+
+pub(crate) fn is_watching(system: &dyn System) -> bool {
+    system.access(Path::new(WATCHING_MARK)).is_ok()
+}
+
+pub(crate) fn set_watching(system: &dyn System, is_watching: bool) -> Result<(), Message> {
+    let path = Path::new(WATCHING_MARK);
+    let changed = if is_watching {
+        system.replace(path, b"")
+    } else {
+        system.remove(path)
+    };
+    changed.map_err(|why| msg!("{}: {}", WATCHING_MARK, why))
+}
+
+pub(crate) fn read(system: &dyn System) -> Vec<FenceRecord> {
+    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
+pub(crate) fn save(system: &dyn System, records: &[FenceRecord]) -> Result<(), Message> {
+    let written = if records.is_empty() {
+        system.remove(Path::new(PATH))
+    } else {
+        system.replace(Path::new(PATH), &serde_json::to_vec(records)?)
+    };
+    written.map_err(|why| msg!("{}: {}", PATH, why))
+}

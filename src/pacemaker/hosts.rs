@@ -1,0 +1,101 @@
+//! The resource agent `ocf:xen-drbd:hosts`, which runs on every host of our cluster and has no domU.
+//!
+//! It only starts [`after_fence`] in the background, and keeps this host's notes in the cluster up
+//! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
+//! and in the end by a fence.
+
+use super::{OcfExit, after_fence, old_data};
+use crate::core::cluster::attributes::{
+    FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
+};
+use crate::core::message::Message;
+use crate::host::context::Context;
+use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_status, hostname};
+use crate::host::store::fences;
+use crate::msg;
+use crate::system::To;
+
+const META_DATA: &str = include_str!("hosts-meta-data.xml");
+
+/// Runs an action of the agent, and returns the exit code.
+pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
+    let system = context.system;
+    let result = match action {
+        "meta-data" => {
+            context.console.say(To::Machine, META_DATA.trim_end());
+            Ok(())
+        }
+        "validate-all" => Ok(()),
+        "start" => {
+            if let Err(why) = fences::set_watching(system, true) {
+                context
+                    .console
+                    .say(To::Err, &format!("ocf-exit-reason:{}", why.english()));
+                return OcfExit::Failed as i32;
+            }
+            monitor(context)
+        }
+        "stop" => fences::set_watching(system, false),
+        "monitor" if !fences::is_watching(system) => return OcfExit::NotRunning as i32,
+        "monitor" => monitor(context),
+        // A fence stops the resource on its host, so this comes at once.
+        "notify" if is_after_stop(context) => after_fence::spawn(context),
+        "notify" => Ok(()),
+        after_fence::ACTION => after_fence::run(context),
+        _ => return OcfExit::NoSuchAction as i32,
+    };
+    if let Err(why) = result {
+        system.log(&format!("hosts {action}: {}", why.english()));
+    }
+    OcfExit::Success as i32
+}
+
+fn is_after_stop(context: Context<'_>) -> bool {
+    let variable = |name: &str| context.environment.ocf.get(name).map(String::as_str);
+    variable("OCF_RESKEY_CRM_meta_notify_type") == Some("post")
+        && variable("OCF_RESKEY_CRM_meta_notify_operation") == Some("stop")
+}
+
+fn monitor(context: Context<'_>) -> Result<(), Message> {
+    let system = context.system;
+    let us = hostname::host(system)?;
+    let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
+    let others_fenced = status
+        .nodes
+        .iter()
+        .any(|node| node.was_fenced && !node.name.same_host(&us));
+    if !after_fence::is_running(system) {
+        if others_fenced {
+            after_fence::spawn(context)?;
+        } else {
+            fences::save(system, &[])?;
+        }
+    }
+
+    let Some(own_node) = status.node(&us) else {
+        return Ok(());
+    };
+    let attributes = cluster_status::attributes(system)?;
+    if own_node.was_fenced || attributes.find(&us, FAILED_OVER).is_some() {
+        after_fence::end_fence(system, &own_node.name)?;
+    }
+
+    let drbd = drbd_state(system, &us);
+    let unprotected = if drbd.read_errors.is_empty() {
+        unprotected_value(&cluster_status::unprotected_resources(system, &drbd))
+    } else {
+        UNKNOWN_RESOURCES.to_string()
+    };
+    if attributes
+        .find(&us, UNPROTECTED)
+        .is_none_or(|noted| noted.value != unprotected)
+    {
+        old_data::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
+    }
+    old_data::note_peers_left_behind(system, &us, &drbd, &status, &attributes)?;
+    if attributes.old_data_notes().is_empty() {
+        return Ok(());
+    }
+    old_data::remove_obsolete_notes(system)
+}

@@ -1,0 +1,177 @@
+//! The programs of Pacemaker, which is itself not simulated: nothing here happens by itself.
+//!
+//! A test either writes what `crm_mon` prints on a host, or sets the state of each node with
+//! [`set_state`]. Without either, Pacemaker is not installed.
+
+use crate::Lab;
+use crate::programs::{Ctx, Printed};
+use std::collections::BTreeMap;
+
+const VIEW: &str = "/var/lib/pacemaker/crm_mon.xml";
+const ATTRIBUTES: &str = "/var/lib/pacemaker/nodes.xml";
+/// One line `HOST STATE` for each node, the same on all hosts.
+const STATES: &str = "/var/lib/pacemaker/states";
+const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
+const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
+
+/// `lost` is not fenced yet, `unfenceable` has a fence that failed, `left` has stopped Pacemaker,
+/// and `rejoined` is online with a fence still in the history.
+const NODE_STATES: [&str; 6] = [
+    "online",
+    "lost",
+    "unfenceable",
+    "fenced",
+    "left",
+    "rejoined",
+];
+
+/// Installs the packages on all hosts, and a power table with their BMCs.
+pub fn install(lab: &Lab) {
+    super::fence_agents::write_power_tables(lab);
+    for host in hosts(lab) {
+        for program in ["corosync", "pacemakerd", "crm_mon", "sbd"] {
+            lab.put(&host, &format!("/usr/sbin/{program}"), "");
+        }
+        lab.put(&host, COROSYNC_CONF, "node {\nring0_addr: 127.0.0.1\n}\n");
+        lab.put(&host, "/etc/modules-load.d/modules.conf", "");
+        lab.put(&host, "/etc/default/sbd", "SBD_WATCHDOG_TIMEOUT=5\n");
+        lab.put(&host, STATES, "");
+    }
+}
+
+pub fn set_state(lab: &Lab, node: &str, state: &str) -> Result<(), String> {
+    if !NODE_STATES.contains(&state) {
+        return Err(format!("the states are: {}", NODE_STATES.join(", ")));
+    }
+    let mut all = states(lab);
+    all.insert(node.to_string(), state.to_string());
+    save_states(lab, &all);
+    Ok(())
+}
+
+pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
+    let (lab, host) = (ctx.lab, ctx.host);
+    if !is_installed(lab, host) {
+        return None;
+    }
+    let state_of = |node: &str| states(lab).remove(node);
+    let attributes = lab.file(host, ATTRIBUTES).unwrap_or_default();
+    let without = |part: &str| -> String {
+        let lines = attributes.lines().filter(|line| !line.contains(part));
+        lines.map(|line| format!("{line}\n")).collect()
+    };
+    let is_stopped = lab.file(host, VIEW).is_none()
+        && state_of(host).is_none_or(|it| it == "left" || it == "fenced");
+    match (name, args) {
+        ("systemctl", ["start", .., "pacemaker"]) => {
+            let was_fenced = state_of(host).is_some_and(|state| state == "fenced");
+            set_state(lab, host, if was_fenced { "rejoined" } else { "online" }).ok()?;
+        }
+        ("systemctl", ["stop", "pacemaker"]) => set_state(lab, host, "left").ok()?,
+        ("systemctl" | "modprobe" | "mkdir" | "ln", _) => {}
+        _ if is_stopped => return Some(Printed::fail(102, "Connection to the cluster failed\n")),
+        ("crm_mon", _) => {
+            return Some(Printed::ok(
+                lab.file(host, VIEW).unwrap_or_else(|| view(lab, host)),
+            ));
+        }
+        ("cibadmin", ["--query", ..]) => {
+            return Some(Printed::ok(format!("<nodes>\n{attributes}</nodes>\n")));
+        }
+        ("cibadmin", ["--delete", .., pair]) => write_everywhere(lab, ATTRIBUTES, &without(pair)),
+        ("cibadmin", ["--modify", .., xml]) => write_everywhere(lab, CIB, xml),
+        ("crm_attribute", ["--node", node, "--name", name, change @ ..]) => {
+            let id = format!("id=\"{node}-{name}\"");
+            let mut changed = without(&id);
+            if let ["--update", value] = change {
+                changed += &format!(
+                    "<node uname=\"{node}\"><nvpair {id} name=\"{name}\" value=\"{value}\"/></node>\n"
+                );
+            }
+            write_everywhere(lab, ATTRIBUTES, &changed);
+        }
+        ("crm_node", ["--force", "--remove", node]) => {
+            let mut all = states(lab);
+            all.remove(*node);
+            save_states(lab, &all);
+        }
+        ("stonith_admin", ["--confirm", node]) => set_state(lab, node, "fenced").ok()?,
+        ("stonith_admin", ["--history", node, "--cleanup", ..]) => match state_of(node)?.as_str() {
+            "fenced" => set_state(lab, node, "left").ok()?,
+            "rejoined" => set_state(lab, node, "online").ok()?,
+            _ => {}
+        },
+        _ => return Some(Printed::fail(64, "")),
+    }
+    Some(Printed::ok(""))
+}
+
+/// What `crm_mon` of Pacemaker 2.1.5 prints, as far as xen-drbd reads it.
+fn view(lab: &Lab, host: &str) -> String {
+    let states = states(lab);
+    let is_configured = lab
+        .file(host, CIB)
+        .is_some_and(|cib| cib.contains("xen-drbd-hosts"));
+    let (mut nodes, mut resources, mut history) = (String::new(), String::new(), String::new());
+    let mut votes = 0;
+    for (node, state) in &states {
+        let is_online = matches!(state.as_str(), "online" | "rejoined");
+        let is_unclean = matches!(state.as_str(), "lost" | "unfenceable");
+        votes += usize::from(is_online);
+        nodes += &format!(
+            r#"<node name="{node}" online="{is_online}" unclean="{is_unclean}" pending="false"/>"#
+        );
+        if is_online && is_configured {
+            resources += &format!(
+                r#"<resource resource_agent="ocf:xen-drbd:hosts" managed="true"><node name="{node}"/></resource>"#
+            );
+        }
+        let status = match state.as_str() {
+            "fenced" | "rejoined" => "success",
+            "unfenceable" => "failed",
+            _ => continue,
+        };
+        history += &format!(r#"<fence_event action="off" target="{node}" status="{status}"/>"#);
+    }
+    let has_quorum = states.len() == 2 || votes * 2 > states.len();
+    format!(
+        r#"<pacemaker-result><summary><current_dc with_quorum="{has_quorum}"/><cluster_options stonith-enabled="true"/></summary>
+<nodes>{nodes}</nodes><resources>{resources}</resources><fence_history>{history}</fence_history></pacemaker-result>
+"#
+    )
+}
+
+fn hosts(lab: &Lab) -> Vec<String> {
+    lab.with(|fleet| fleet.hosts.keys().cloned().collect())
+}
+
+fn is_installed(lab: &Lab, host: &str) -> bool {
+    lab.file(host, VIEW)
+        .or_else(|| lab.file(host, STATES))
+        .is_some()
+}
+
+fn write_everywhere(lab: &Lab, path: &str, text: &str) {
+    for host in hosts(lab).iter().filter(|host| is_installed(lab, host)) {
+        lab.put(host, path, text);
+    }
+}
+
+fn states(lab: &Lab) -> BTreeMap<String, String> {
+    let text = hosts(lab)
+        .iter()
+        .find_map(|host| lab.file(host, STATES))
+        .unwrap_or_default();
+    let pairs = text.lines().filter_map(|line| line.split_once(' '));
+    pairs
+        .map(|(node, state)| (node.to_string(), state.to_string()))
+        .collect()
+}
+
+fn save_states(lab: &Lab, states: &BTreeMap<String, String>) {
+    let lines: String = states
+        .iter()
+        .map(|(node, state)| format!("{node} {state}\n"))
+        .collect();
+    write_everywhere(lab, STATES, &lines);
+}
