@@ -33,7 +33,7 @@ power_on() { # [--fresh]
 }
 
 # The Dom0s were made for as many as this story needs.
-has_wanted_hosts() { [ "$(cat "$RUN/hosts" 2>/dev/null)" = "$REAL_HOSTS $REAL_DRBD" ]; }
+has_wanted_hosts() { [ "$(cat "$RUN/hosts" 2>/dev/null)" = "$(kind_of_hosts)" ]; }
 
 # The next story gets new Dom0s, because this one changes what `rest` cannot take back.
 spends_the_pair() { rm -f "$RUN/hosts"; }

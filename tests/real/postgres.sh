@@ -43,6 +43,13 @@ database_client_connects() {
 	client_goes_on b
 }
 
+# The client opens a new connection whenever it has lost one.
+database_client_insists() {
+	dom0 b ": >$ROWS; python3 /root/postgres-client insist $GUEST_ADDRESS </dev/null >>$ROWS 2>&1 &
+		echo \$! >/root/client.pid" </dev/null
+	client_goes_on b
+}
+
 database_client_ends() {
 	dom0 b "kill \$(cat /root/client.pid)" </dev/null
 }

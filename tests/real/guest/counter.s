@@ -13,6 +13,7 @@ begin:	xor %ax, %ax
 	mov $0x7c00, %sp
 	cld
 	sti
+	call resume
 
 beat:	incw count
 	call fill_block
@@ -27,6 +28,28 @@ beat:	incw count
 1:	hlt
 	loop 1b
 	jmp beat
+
+# Goes on behind the number in block 0, and says so.
+resume:	mov $request, %si
+	mov $0x4200, %ax
+	mov $0x80, %dl
+	int $0x13
+	mov $born, %si
+	call print
+	mov $none, %si
+	cmpb $0, BLOCK
+	je print
+	mov $BLOCK + 5, %si
+	xor %ax, %ax
+1:	lodsb
+	sub $'0', %al
+	jb 2f
+	imul $10, count, %bx
+	add %ax, %bx
+	mov %bx, count
+	jmp 1b
+2:	mov $BLOCK + 5, %si
+	jmp print
 
 # "beat N", a newline, and zeros.
 fill_block:
@@ -78,6 +101,8 @@ print:	mov %si, %di
 	ret
 
 prefix:	.ascii "beat "
+born:	.asciz "up, last beat on disk: "
+none:	.asciz "none\n"
 failed:	.asciz "WRITE FAILED\n"
 count:	.word 0
 request: .word 16

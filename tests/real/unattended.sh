@@ -1,0 +1,83 @@
+# shellcheck shell=bash disable=SC2154
+# More words for stories in which the cluster of `setup ALL --cluster` watches the Dom0s.
+
+# The Debian package takes the place of the installation by hand, and Corosync is as its package leaves it.
+from_the_package() {
+	local host
+	for host in $REAL_HOSTS; do dom0 "$host" 'cat >/root/xen-drbd.deb' <"$CACHE/debs/now/xen-drbd.deb" || fail "dom0-$host does not take the package"; done
+	everywhere 'sh /root/checkout/symlinks.sh uninstall && dpkg -i /root/xen-drbd.deb && xen-drbd replace-block-drbd &&
+		sed -i /migrate2/d /root/.ssh/authorized_keys && cp /root/corosync.conf.debian /etc/corosync/corosync.conf'
+}
+
+everywhere() { # command
+	local host
+	together "$(living)" 0 "$1"
+	for host in $(living); do [ "${rcs[$host]}" = 0 ] || fail "dom0-$host: $1: ${outs[$host]}"; done
+}
+
+root_ssh_from() { # host
+	on "$1" "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519 && cat /root/.ssh/id_ed25519.pub"
+	gives 0
+	everywhere "echo '${out##*$'\n'}' >>/root/.ssh/authorized_keys"
+}
+
+# The lines that setup has just printed go into every resource.
+takes_the_printed_handlers() {
+	local host lines
+	lines=$(sed -n '/^  disk { fencing/,$p' <<<"$out")
+	[ -n "$lines" ] || fail "setup has printed nothing for drbd.conf"
+	for host in $REAL_HOSTS; do dom0 "$host" 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { $lines }"; done
+	everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && sync'
+}
+
+# The cluster has also heard from each Dom0 that its handlers are in force.
+cluster_is_ready() { # host
+	until_on "$1" "[ \$(cibadmin --query --scope nodes | grep -c 'value=.(none)') = $(wc -w <<<"$REAL_HOSTS") ] || ! sleep 5" ||
+		fail "the Dom0s do not tell the cluster of their handlers"
+	until_on "$1" "xen-migrate status --fleet 2>&1 | grep -q '^Cluster: \(ready\|running\)'" || { on "$1" 'xen-migrate status --fleet'; fail "the cluster is not ready"; }
+	on "$1" 'xen-migrate status --fleet'
+}
+
+# Each Dom0 gets a BMC that owns its QEMU, and all get the table.
+bmcs_up() {
+	local host port table=
+	bmc_pids=()
+	trap 'kill "${bmc_pids[@]}"' EXIT
+	for host in $REAL_HOSTS; do
+		port=$((20000 + RANDOM % 12000))
+		"$here/bmc" "$host" "$port" >>"${log%.log}.bmc-$host" 2>&1 9>&- &
+		bmc_pids+=($!)
+		table+="dom0-$host fence_ipmilan ip=10.0.2.2 ipport=$port lanplus=1 cipher=3 username=fence password=lab-only"$'\n'
+	done
+	for host in $REAL_HOSTS; do dom0 "$host" 'install -m 600 /dev/stdin /etc/xen/power-tab.txt' <<<"$table"; done
+}
+
+# It keeps its power, and does nothing more.
+hangs() { # host
+	dom0 "$1" sync </dev/null
+	kill -STOP "$(cat "$RUN/$1.pid")"
+	say "(dom0-$1 hangs)"
+}
+
+is_off() { ! alive "$1"; } # host
+
+# Saves the time at which the next domain is created there.
+awaits_a_domain() { # host
+	dom0 "$1" 'rm -f /root/created; setsid -f sh -c "xenstore-watch -n 2 @introduceDomain && date +%s.%N >/root/created" </dev/null >/dev/null 2>&1' </dev/null
+}
+
+domain_is_created() { # host
+	until_on "$1" '[ -s /root/created ]' || { tells_of_the_cluster "$1"; fail "nothing starts on dom0-$1"; }
+}
+
+# The time of the last completed fence, by the clock of that Dom0.
+LAST_FENCE="journalctl -q -o short-unix -t pacemaker-fenced | grep 'targeting.*OK (complete)' | tail -n 1 | cut -d' ' -f1"
+
+# Seconds from a time on that Dom0 to the creation.
+created_after() { # host command-that-prints-the-time
+	dom0 "$1" "echo \$(cat /root/created) \$($2)" </dev/null | awk '{ printf "%.1f", $1 - $2 }'
+}
+
+tells_of_the_cluster() { # host
+	on "$1" "journalctl -q -o short-precise --no-pager | grep -E 'xen-drbd\\[|xen-migrate\\[|pacemaker-fenced|processor failed|sbd\\[' | cut -c8-200 | tail -n 40"
+}
