@@ -17,8 +17,6 @@ const MOST: f64 = 1.25;
 
 /// `failover ALL` probes the dead host, and then the failover of the first domU does.
 const PROBES: f64 = 2.0;
-/// In a fleet, the other survivors repeat each of the two as witnesses.
-const FLEET_PROBES: f64 = 4.0;
 
 /// The processors of a simulated host, unless a row says otherwise.
 const CPUS: u32 = 4;
@@ -180,7 +178,7 @@ fn fleet_rows() -> Vec<Row> {
         other: seconds(longest_loop),
         unit: "s",
         beside: "loops on all survivors at once",
-        limit: Limit::AtMostPlus(MOST, FLEET_PROBES * probe),
+        limit: Limit::AtMostPlus(MOST, PROBES * probe),
     }]
 }
 
