@@ -134,6 +134,21 @@ pub(crate) struct LostPeer {
     pub outdated_note_age: Option<Duration>,
 }
 
+impl LostPeer {
+    /// Whether [`next_step`] waits only for seconds: for the others to notice, and a note to spread.
+    pub(crate) fn is_settled_soon(&self) -> bool {
+        let needs_no_fence = matches!(
+            self.cluster,
+            ClusterView::Quorum(PeerInCluster::Online | PeerInCluster::Left)
+        );
+        needs_no_fence && !self.peer_goes_on()
+    }
+
+    fn peer_goes_on(&self) -> bool {
+        matches!(self.peer_data, Some(DataState::Primary | DataState::Newer))
+    }
+}
+
 /// What the handler does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FenceStep {
@@ -163,7 +178,7 @@ const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
     use FenceStep::Answer;
-    let peer_goes_on = matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
+    let peer_goes_on = lost.peer_goes_on();
     if !lost.is_primary && peer_goes_on {
         return Answer(OutdatedHere);
     }

@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::names::{HostName, join};
-use crate::core::power::{Power, Way, WayReading, has_power};
+use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -59,6 +59,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
         } else {
             check_domus_could_start(context, args, &fleet, victim.host)?;
+            check_no_switch_is_swapped(context, &table, &fleet).map_err(by_hand)?;
         }
     }
     if args.dry_run {
@@ -165,6 +166,29 @@ fn check_ping_fails(
     };
     let cause = Note::new(no_answer.describe(), no_answer.advice.clone());
     Err(Failure::new(Exit::Refused, text).with_cause(cause))
+}
+
+/// If the switch of a host that answers is off, it may be that of the dead host. The one that is
+/// about to be used would then be that of the living host.
+fn check_no_switch_is_swapped(
+    context: Context<'_>,
+    table: &PowerTable,
+    fleet: &Fleet,
+) -> CommandResult<()> {
+    let ways = table.ways.iter();
+    let of_living: Vec<&Way> = ways.filter(|way| fleet.has_answered(&way.host)).collect();
+    for reading in power::read(context.system, &of_living) {
+        if let Some(what) = reading.fault_if_host_is_up() {
+            let text = msg!(
+                "{}: {}\nThe hosts may be swapped in {}. Nothing is switched off.",
+                reading.way.host,
+                what,
+                POWER_TAB
+            );
+            return Err(Failure::new(Exit::Refused, text));
+        }
+    }
+    Ok(())
 }
 
 /// Does not let a script end a domU that may be running and could start nowhere else.

@@ -148,15 +148,19 @@ impl<'a> WantedStart<'a> {
             );
             doubts.extend(why.map(DiskDoubt::DiskOfOther));
         }
-        // The other causes come after a talk with the peers, or from the cluster itself.
+        // A failover has the word of the operator or the cluster, and `block-drbd` asks no host.
         if is_down_here
             && matches!(
                 self.cause,
-                StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator
+                StartCause::Boot
+                    | StartCause::DaemonRetry
+                    | StartCause::Operator
+                    | StartCause::ColdArrival
             )
         {
             let resources = own_resources_of(&self.planned.disks);
-            let peer = before_joining::peer_that_cannot_be_told(system, host_state, &resources);
+            let standbys = before_joining::connected_hosts(drbd, &resources);
+            let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
             doubts.extend(peer.map(DiskDoubt::FenceMayStand));
         }
         // Of the doubts, this saves only those about old data.

@@ -1,24 +1,23 @@
-//! What each host does, in a process of its own, while the fence of another one stands.
+//! What each host does, in a process of its own, while the fence of another one stands or writes
+//! are stalled.
 //!
 //! 1. The coordinator runs `failover ALL --fleet`, until that has once been complete.
-//! 2. Writes that still wait for the fenced host are resumed.
+//! 2. Writes that DRBD's handler has left waiting are [resumed](stalled_writes).
 //! 3. The fence of a host that shows life is ended.
 //!
 //! The process then ends, and the next `monitor` starts another.
 
-use super::old_data;
+use super::{old_data, stalled_writes};
 use crate::core::cluster::attributes::FAILED_OVER;
-use crate::core::cluster::status::ClusterStatus;
-use crate::core::cluster::unattended::{Complaint, FenceRecord, is_stalled_by_fencing};
-use crate::core::drbd::ResourceConfig;
+use crate::core::cluster::status::{ClusterStatus, NodeState};
+use crate::core::cluster::unattended::{Complaint, FenceRecord, FenceReport};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::exit::Exit;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host};
+use crate::core::names::{HostName, has_host};
 use crate::core::status_file::Moment;
-use crate::drbd;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{fences, history};
@@ -34,9 +33,6 @@ const LOCK: &str = "after-fence";
 
 /// How long a process waits for an earlier one, as after a second death.
 const LOCK_WAIT: Duration = Duration::from_secs(600);
-
-/// A handler that still runs sees the fence within this time, and resumes the writes itself.
-const HANDLER_TIME: Duration = Duration::from_secs(15);
 
 /// How much of a failover's output `status` shows.
 const MAX_COMPLAINTS: usize = 12;
@@ -60,14 +56,11 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
 
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
     let mut records = current_records(system, &us, &status)?;
-    if records.is_empty() {
-        return Ok(());
-    }
     let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
     if is_coordinator {
         log_error(system, fail_over_if_due(context, &status, &mut records));
     }
-    log_error(system, resume_stalled_writes(context, &us));
+    log_error(system, stalled_writes::resume(context, &us));
     for record in &records {
         if shows_life(system, &us, record) {
             end_fence(system, &record.host)?;
@@ -210,49 +203,6 @@ fn run_failover(
     (exit, complaints)
 }
 
-/// Lets the domUs go on whose handler had given up before the fence was completed.
-fn resume_stalled_writes(context: Context<'_>, us: &HostName) -> Result<(), Message> {
-    let system = context.system;
-    if stalled_resources(&drbd_state(system, us)).is_empty() {
-        return Ok(());
-    }
-    context.sleep(HANDLER_TIME);
-    let drbd = drbd_state(system, us);
-    let status = cluster_status::status(system).unwrap_or_default();
-    for resource in stalled_resources(&drbd) {
-        let mut absent = drbd.absent_links(resource);
-        absent.retain(|link| !link.is_outdated());
-        let fenced: Option<Vec<&HostName>> = absent
-            .iter()
-            .map(|link| link.host().filter(|host| status.is_down(host)))
-            .collect();
-        let Some(fenced) = fenced.filter(|hosts| !hosts.is_empty()) else {
-            continue;
-        };
-        for host in fenced {
-            old_data::write_note(system, us, host, resource)?;
-        }
-        system.log(&format!(
-            "{resource}: its peer was fenced, so its writes go on"
-        ));
-        drbd::resume_io(system, resource)?;
-    }
-    Ok(())
-}
-
-fn stalled_resources(drbd: &DrbdState) -> Vec<&ResourceName> {
-    let is_stalled = |configured: &&ResourceConfig| {
-        let replica = drbd.kernel_replica(&configured.resource);
-        replica.is_some_and(|replica| is_stalled_by_fencing(replica, configured))
-    };
-    drbd.conf
-        .resources
-        .iter()
-        .filter(is_stalled)
-        .map(|configured| &configured.resource)
-        .collect()
-}
-
 /// Whether the host is up again, in the cluster or outside of it.
 fn shows_life(system: &dyn System, us: &HostName, record: &FenceRecord) -> bool {
     if !record.is_recent(Moment::from(system.now())) {
@@ -266,15 +216,28 @@ fn shows_life(system: &dyn System, us: &HostName, record: &FenceRecord) -> bool 
 }
 
 /// Ends the fence of a host that has pinged this one, if one stands. It may start domUs next.
-pub(crate) fn end_fence_of_caller(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    if cluster_status::our_config(system).is_none() {
-        return Ok(());
-    }
-    let status = cluster_status::status(system).unwrap_or_default();
-    match status.node(host).filter(|node| node.was_fenced) {
-        Some(node) => end_fence(system, &node.name),
-        None => Ok(()),
-    }
+/// `None` if our cluster is not set up here.
+pub(crate) fn end_fence_of_caller(system: &dyn System, host: &HostName) -> Option<FenceReport> {
+    cluster_status::our_config(system)?;
+    let Some(status) = cluster_status::status(system) else {
+        // Pacemaker keeps its fences in memory. So there are none here if it is stopped.
+        return Some(FenceReport {
+            is_clear: !fences::is_watching(system),
+            has_quorum: false,
+        });
+    };
+    let is_clear = match status.node(host) {
+        // With a watchdog, this fence completes by itself, although the host has booted.
+        Some(node) if node.state == NodeState::Unclean => false,
+        Some(node) if node.was_fenced => end_fence(system, &node.name)
+            .inspect_err(|why| system.log(&why.english()))
+            .is_ok(),
+        _ => true,
+    };
+    Some(FenceReport {
+        is_clear,
+        has_quorum: status.has_quorum,
+    })
 }
 
 /// Makes the cluster forget the fence, because its host may run domUs again.

@@ -20,7 +20,7 @@ use crate::host::observe::inspect::drbd_state;
 use crate::msg;
 use crate::pacemaker::old_data;
 use crate::peer::RemoteHost;
-use crate::system::{SleepEnd, To};
+use crate::system::{SleepEnd, System, To};
 use std::time::Duration;
 
 /// How long `fence-peer` waits before it checks the lost peer again.
@@ -35,7 +35,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
         return FenceExit::Unknown as i32;
     };
     match event {
-        DrbdEvent::FencePeer => match fence_peer(context, &resource) {
+        DrbdEvent::FencePeer => match fence_peer_for_drbd(context, &resource) {
             Ok(exit) => exit as i32,
             // The failure's own exit code is not used: DRBD would take it for an answer.
             Err(why) => {
@@ -56,15 +56,45 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     }
 }
 
-/// The handler `fence-peer`: checks the lost peer again and again, until there is an answer for
-/// DRBD.
-fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
+fn lock_name(resource: &ResourceName) -> String {
+    format!("fence-peer-{resource}")
+}
+
+pub(super) fn is_running(system: &dyn System, resource: &ResourceName) -> bool {
+    system.lock_holder(&lock_name(resource)).is_some()
+}
+
+fn fence_peer_for_drbd(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
+    // The lock only shows that a handler is at work. Each lost peer gets its answer without it too.
+    let _lock = context.system.lock(&lock_name(resource), "fence-peer").ok();
+    let peer = lost_host(context.environment);
+    fence_peer(context, resource, peer.as_ref(), |_| true)
+}
+
+/// Decides again for a Primary whose handler has given up. This does not wait for a fence or a
+/// quorum, because its caller has to be free for the failover then.
+pub(super) fn lets_writes_go_on(
+    context: Context<'_>,
+    resource: &ResourceName,
+    peer: &HostName,
+) -> bool {
+    let answer = fence_peer(context, resource, Some(peer), LostPeer::is_settled_soon);
+    answer.is_ok_and(|exit| !matches!(exit, FenceExit::Unknown | FenceExit::OutdatedHere))
+}
+
+/// Checks the lost peer again and again, until there is an answer for DRBD.
+fn fence_peer(
+    context: Context<'_>,
+    resource: &ResourceName,
+    peer: Option<&HostName>,
+    is_worth_waiting: fn(&LostPeer) -> bool,
+) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
     let began_at = system.clock();
     let mut noted_at = None;
     loop {
-        let inspected = inspect_and_outdate_peer(context, &us, resource, began_at, noted_at)?;
+        let inspected = inspect_and_outdate_peer(context, &us, resource, peer, began_at, noted_at)?;
         let Some((peer, mut lost)) = inspected else {
             // Nobody is lost any more. `Unknown` is the only answer that declares neither host's
             // data to be bad.
@@ -87,7 +117,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
             system.log(&text);
             return Ok(exit);
         }
-        if context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
+        if !is_worth_waiting(&lost) || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
             return Ok(FenceExit::Unknown);
         }
     }
@@ -102,6 +132,7 @@ fn inspect_and_outdate_peer(
     context: Context<'_>,
     us: &HostName,
     resource: &ResourceName,
+    peer: Option<&HostName>,
     began_at: Duration,
     noted_at: Option<Duration>,
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
@@ -119,7 +150,8 @@ fn inspect_and_outdate_peer(
         [only] => only.hosts.first()?.parse::<HostName>().ok(),
         _ => None,
     };
-    let peer = lost_host(context.environment)
+    let peer = peer
+        .cloned()
         .or_else(only_peer)
         .ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
     if is_connected_to_partner(replica, file, &peer) {

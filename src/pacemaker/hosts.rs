@@ -4,7 +4,7 @@
 //! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
 //! and in the end by a fence.
 
-use super::{OcfExit, after_fence, old_data};
+use super::{OcfExit, after_fence, old_data, stalled_writes};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
@@ -65,8 +65,9 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .nodes
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
+    let drbd = drbd_state(system, &us);
     if !after_fence::is_running(system) {
-        if others_fenced {
+        if others_fenced || !stalled_writes::resources(system, &drbd).is_empty() {
             after_fence::spawn(context)?;
         } else {
             fences::save(system, &[])?;
@@ -80,8 +81,8 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     if own_node.was_fenced || attributes.find(&us, FAILED_OVER).is_some() {
         after_fence::end_fence(system, &own_node.name)?;
     }
+    fences::set_joined(system)?;
 
-    let drbd = drbd_state(system, &us);
     let unprotected = if drbd.read_errors.is_empty() {
         unprotected_value(&cluster_status::unprotected_resources(system, &drbd))
     } else {

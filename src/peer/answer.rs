@@ -5,6 +5,7 @@
 use super::release;
 use super::text::make_printable;
 use crate::core::absence::SurvivorView;
+use crate::core::cluster::unattended::FenceReport;
 use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::fencing::DataState;
 use crate::core::inventory::{Inventory, Reachability};
@@ -65,6 +66,9 @@ pub struct Pong {
     pub version: String,
     /// The name of the host that asked, as the answering host knows it.
     pub you: HostName,
+    /// Only from a member of our cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<FenceReport>,
 }
 
 impl Answer {

@@ -174,10 +174,7 @@ fn answer(
             &xl_arguments,
         )),
         (_, None) => return Err(msg!("the request does not say who asks")),
-        (RequestKind::Ping, Some(peer)) => {
-            after_fence::end_fence_of_caller(context.system, peer)?;
-            pong(context, peer.clone())?
-        }
+        (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
         (RequestKind::Snapshot { domu, resources }, Some(_)) => {
             Answer::Snapshot(Box::new(full_snapshot(context, &domu, &resources)?))
         }
@@ -271,6 +268,7 @@ fn pong(context: Context<'_>, peer: HostName) -> Result<Answer, Message> {
         fqdn,
         host,
         version: env!("CARGO_PKG_VERSION").to_string(),
+        fence: after_fence::end_fence_of_caller(context.system, &peer),
         you: peer,
     }))
 }

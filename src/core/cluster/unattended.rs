@@ -33,6 +33,15 @@ pub struct FenceRecord {
     pub complaints: Vec<Complaint>,
 }
 
+/// What a member says of the fence of a host that has pinged it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceReport {
+    /// This member has seen that no fence of that host stands or is under way, or has ended it.
+    pub is_clear: bool,
+    /// Its word then holds for all hosts that could act on a fence.
+    pub has_quorum: bool,
+}
+
 /// A paragraph of a failover's output, with the command at its end, if it has one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Complaint {

@@ -88,11 +88,7 @@ impl PowerFacts<'_> {
             .iter()
             .filter(|it| it.way.host.same_host(host))
         {
-            if is_up && reading.is_off() {
-                let what = msg!(
-                    "it answers, but {} is off: that is not its switch",
-                    reading.way.to_string()
-                );
+            if is_up && let Some(what) = reading.fault_if_host_is_up() {
                 found.push(Finding::fault(host, CHECK, what));
                 continue;
             }

@@ -12,6 +12,7 @@ pub(crate) mod table;
 
 use crate::core::message::Message;
 use crate::core::names::{HostName, unique};
+use crate::msg;
 use std::fmt;
 
 pub(crate) const POWER_TAB: &str = "/etc/xen/power-tab.txt";
@@ -137,6 +138,15 @@ impl Switch {
 }
 
 impl WayReading<'_> {
+    /// For a host that answers: why this cannot be its way. `None` if it can.
+    pub(crate) fn fault_if_host_is_up(&self) -> Option<Message> {
+        let text = msg!(
+            "it answers, but {} is off: that is not its switch",
+            self.way.to_string()
+        );
+        self.is_off().then_some(text)
+    }
+
     pub(crate) fn switches(&self) -> impl Iterator<Item = (&Switch, &Power)> {
         self.way.switches.iter().zip(&self.answers)
     }

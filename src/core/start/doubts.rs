@@ -38,7 +38,7 @@ impl DiskDoubt {
         matches!(self, DiskDoubt::OldData(_))
     }
 
-    fn describe(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         match self {
             DiskDoubt::Mapping { path, fault } => fault.describe(path),
             DiskDoubt::UnreadGeneration { why } => msg!(
@@ -47,7 +47,7 @@ impl DiskDoubt {
             ),
             DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::FenceMayStand(peer) => msg!(
-                "this host has not joined the cluster, and cannot tell {} that it is up",
+                "this host has not joined the cluster, and {} may still count it as fenced",
                 peer
             ),
             DiskDoubt::DiskOfOther(why) => why.clone(),

@@ -1,43 +1,81 @@
-//! Keeps a host that is up outside our cluster from starting a domU behind a standing fence.
+//! Keeps a host that has booted outside our cluster from taking a domU behind a standing fence.
 //!
-//! The host may have been fenced and have booted since. If it were cut off again before the others
-//! had noticed it, they would start the domU too. A ping ends the fence on the host that gets it.
+//! The host may have been fenced before it booted. If it were cut off again before the others had
+//! noticed it, they would start the domU too. A ping ends the fence, and its answer says so.
 
+use super::MAX_PARALLEL_HOSTS;
+use crate::core::cluster::unattended::FenceReport;
 use crate::core::drbd::links::links;
-use crate::core::names::unique;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::cluster_status;
-use crate::host::observe::inspect::HostState;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::store::fences;
 use crate::peer::RemoteHost;
 use crate::system::System;
 
-/// Pings the members to which these resources are connected, unless this host has joined the
-/// cluster. Returns the first that does not answer.
-pub(crate) fn peer_that_cannot_be_told(
-    system: &dyn System,
-    host_state: &HostState,
-    resources: &[&ResourceName],
-) -> Option<HostName> {
-    let config = cluster_status::our_config(system).filter(|_| !fences::is_watching(system))?;
-    let drbd = &host_state.drbd;
-    let mut peers = Vec::new();
+/// The hosts that have a connected disk of these resources.
+pub(crate) fn connected_hosts(drbd: &DrbdState, resources: &[&ResourceName]) -> Vec<HostName> {
+    let mut hosts = Vec::new();
     for replica in resources
         .iter()
         .filter_map(|name| drbd.kernel_replica(name))
     {
         for link in links(replica, drbd.configured_resource(&replica.resource)) {
-            peers.extend(
-                link.connected_host_with_disk()
-                    .filter(|host| config.has_member(host))
-                    .cloned(),
-            );
+            hosts.extend(link.connected_host_with_disk().cloned());
         }
     }
-    let is_silent = |peer: &HostName| {
-        RemoteHost::new(system, &host_state.host, peer)
-            .ping()
-            .is_err()
-    };
-    unique(peers).into_iter().find(is_silent)
+    unique(hosts)
+}
+
+/// Ends the fence of this host, unless it has joined the cluster. `standbys` are the hosts that
+/// could start the domU too. Returns one of them for which the fence may still stand.
+pub(crate) fn end_own_fence(
+    system: &dyn System,
+    us: &HostName,
+    standbys: &[HostName],
+) -> Option<HostName> {
+    let config = cluster_status::our_config(system)?;
+    if fences::has_joined_since_boot(system) {
+        return None;
+    }
+    let (mut near, mut far) = (Vec::new(), Vec::new());
+    for member in config.names().into_iter().filter(|it| !it.same_host(us)) {
+        if has_host(standbys, &member) {
+            near.push(member);
+        } else {
+            far.push(member);
+        }
+    }
+    let holds_for_all = |report: &FenceReport| report.is_clear && report.has_quorum;
+    let reports = ping(system, us, &near);
+    // A standby that is outside the cluster learns of the fence when it joins, so the others count.
+    if reports.iter().any(holds_for_all) || ping(system, us, &far).iter().any(holds_for_all) {
+        return None;
+    }
+    let mut asked = near.into_iter().zip(reports);
+    asked
+        .find(|(_, report)| !report.is_clear)
+        .map(|(host, _)| host)
+}
+
+fn ping(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Vec<FenceReport> {
+    let remotes: Vec<_> = hosts
+        .iter()
+        .map(|host| RemoteHost::new(system, us, host))
+        .collect();
+    let calls: Vec<_> = remotes.iter().map(RemoteHost::ping_call).collect();
+    let mut reports = Vec::new();
+    for (remote, output) in remotes
+        .iter()
+        .zip(system.run_all(&calls, MAX_PARALLEL_HOSTS))
+    {
+        let pong = remote.parse_pong(output);
+        // A host that answers without a report has no cluster.
+        let unreported = FenceReport {
+            is_clear: pong.is_ok(),
+            has_quorum: false,
+        };
+        reports.push(pong.ok().and_then(|pong| pong.fence).unwrap_or(unreported));
+    }
+    reports
 }

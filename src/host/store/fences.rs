@@ -1,7 +1,8 @@
 //! Stores what this host has done about each fence that stands. Without the file, a failover that
 //! is not complete is tried again at once.
 //!
-//! A second file exists while Pacemaker has our resource started here.
+//! A second file exists while Pacemaker has our resource started here, and a third once this host
+//! has joined the cluster.
 
 use crate::core::cluster::unattended::FenceRecord;
 use crate::core::message::Message;
@@ -12,6 +13,18 @@ use std::path::Path;
 const PATH: &str = "/run/xen-migrate/fences.json";
 
 const WATCHING_MARK: &str = "/run/xen-migrate/watching-hosts";
+
+const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
+
+/// A fence ends a boot, so none stands against a host for which this is true.
+pub(crate) fn has_joined_since_boot(system: &dyn System) -> bool {
+    system.access(Path::new(JOINED_MARK)).is_ok()
+}
+
+pub(crate) fn set_joined(system: &dyn System) -> Result<(), Message> {
+    let written = system.replace(Path::new(JOINED_MARK), b"");
+    written.map_err(|why| msg!("{}: {}", JOINED_MARK, why))
+}
 
 pub(crate) fn is_watching(system: &dyn System) -> bool {
     system.access(Path::new(WATCHING_MARK)).is_ok()

@@ -5,13 +5,16 @@ use crate::core::action::ReceiveChecks;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::IncomingDomu;
+use crate::core::start::DiskDoubt;
 use crate::core::status_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::peers::before_joining;
 use crate::host::store::{domu_lock, maintenance, status_file};
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
+use std::slice;
 
 /// Decides whether to receive. An announced domU must be one that the state file expects from that
 /// peer. A plain `xl migrate` announces nothing; it is accepted, and gets no [`Receiver`].
@@ -31,6 +34,9 @@ pub(super) fn admit<'a>(
     let us = hostname::host(system)?;
     check_is_meant_for(system, &us, &incoming)?;
     let lock = lock_expected_domu(system, &us, &incoming.domu, &peer)?;
+    if let Some(host) = before_joining::end_own_fence(system, &us, slice::from_ref(&peer)) {
+        return Err(DiskDoubt::FenceMayStand(host).describe());
+    }
     let drbd = read_drbd_for_checks(system, &us, &incoming.checks);
     if !drbd.read_errors.is_empty() {
         return Err(Message::plain(drbd.read_errors.join("; ")));

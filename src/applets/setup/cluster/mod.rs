@@ -18,7 +18,7 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join, unique};
-use crate::core::power::has_power;
+use crate::core::power::{WayReading, has_power};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::msg;
@@ -133,11 +133,7 @@ fn check_switches(context: Context<'_>, config: &ClusterConfig) -> CommandResult
             .extract_if(.., |reading| reading.way.host.same_host(&host))
             .collect();
         let see = OwnCommand::Power(&host).as_see();
-        if let Some(off) = own.iter().find(|reading| reading.is_off()) {
-            let what = msg!(
-                "it answers, but {} is off: that is not its switch",
-                off.way.to_string()
-            );
+        if let Some(what) = own.iter().find_map(WayReading::fault_if_host_is_up) {
             obstacles.push(Note::new(msg!("{}: {}", host, what), [see]));
         } else if !own.is_empty() && has_power(&own).is_none() && !config.has_watchdog {
             obstacles.push(Note::new(
