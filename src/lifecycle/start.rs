@@ -56,6 +56,10 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         drop(locked);
         start_here(context, &domu)?;
         warn_if_not_at_home(context, &domu);
+        // It may be the same system, and this host's config be out of date.
+        for namesake in &domu.namesakes {
+            context.warn(msg!("Warning: {}", namesake.describe()));
+        }
     }
     send_config_to_older_standbys(context, &fleet, &domu);
     // This comes last, so that a start that was refused leaves the domU off.

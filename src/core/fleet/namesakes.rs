@@ -95,12 +95,10 @@ fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
     }
 }
 
-/// The home of the guest that these hosts have. If no file names one, it is a host that runs the
-/// guest and starts it at boot: a guest that never migrates needs no table entry.
+/// The home of the guest that these hosts have. If no file names one, it is a host that starts the
+/// guest at boot: a guest that never migrates needs no table entry.
 fn home_by(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
-    let is_own = |on: &&DomuOnHost<'_>| {
-        on.has_config_for_boot && on.domain().is_some() && on.takeover.is_none()
-    };
+    let is_own = |on: &&DomuOnHost<'_>| on.has_config_for_boot && on.takeover.is_none();
     home_by_files(hosts).or_else(|| hosts.iter().find(is_own).map(|on| on.host.clone()))
 }
 
@@ -172,8 +170,11 @@ impl Domu<'_> {
     /// Whether the record in the list of `sender` is that of a namesake.
     pub(super) fn is_namesake_in_list(&self, sender: &HostName, listed: &ListedDomu) -> bool {
         let resources: Vec<_> = self.disks().map(DiskOnHost::name).collect();
-        listed.is_from_home()
-            && !listed.has_any_of(&resources)
-            && home_by(&self.hosts).is_some_and(|home| !home.same_host(sender))
+        // A guest that runs on other disks does not stand in for the listed one, whoever its home is.
+        let is_other = self
+            .current_host()
+            .is_some_and(|runner| !runner.host.same_host(sender) && !runner.disks.is_empty())
+            || home_by(&self.hosts).is_some_and(|home| !home.same_host(sender));
+        listed.is_from_home() && !listed.has_any_of(&resources) && is_other
     }
 }

@@ -64,7 +64,9 @@ fn domain_on_other_host(
         // waited, it would start the domU from the old disks in the moment when the guest reboots
         // there and has no domain. So this is a fault.
         let what = msg!("it is {} on {}, with other disks", state, there.host);
-        let advice = Advice::Do(msg!("Make its config the same on both hosts."));
+        let advice = Advice::Do(msg!(
+            "If it is the same domU, make its config the same on both hosts. Otherwise rename one."
+        ));
         return Some(Decision::Fault(msg!(
             "{}{}",
             what,

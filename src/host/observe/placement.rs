@@ -90,7 +90,7 @@ impl HostState {
         homes.into_iter().cloned().collect()
     }
 
-    /// For a domU that another home has on `resources_there`: whether this host has a guest of its
+    /// For a domU that another host has on `resources_there`: whether this host has a guest of its
     /// own under that name, on none of them.
     pub(crate) fn has_own_namesake(
         &self,

@@ -15,6 +15,7 @@ mod live;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::check::Check;
 use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::Namesake;
 use crate::core::fleet::running_twice_warning;
 use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migration::{Migration, Transfer, precheck};
@@ -172,6 +173,10 @@ fn result_if_already_away(
     to: &HostName,
 ) -> Option<CommandResult> {
     let domu = &here.domu;
+    // The checks that follow refuse this, and say why.
+    if Namesake::on_other_host(here, there).is_some() {
+        return None;
+    }
     let runs_there = there.running_domain().is_some() && !there.has_migration_in_flight();
     let has_left_here = here.domains.is_empty() && !here.has_migration_in_flight();
     if runs_there && has_left_here {

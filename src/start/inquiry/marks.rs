@@ -7,7 +7,6 @@
 use super::{StartInquiry, log_error};
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::host::observe::inspect::HostState;
@@ -66,12 +65,11 @@ pub(super) fn save_trusted_mark(
         .flat_map(|(_, resources)| resources)
         .filter_map(|name| host_state.drbd.configured_resource(name))
         .any(|resource| resource.has_host(&there.host));
-    let is_of_namesake = HostRecords::of(there).is_home_by_table()
-        && host_state.has_own_namesake(
-            system,
-            &there.domu,
-            &all_resources_of(there.disks.iter().as_slice()),
-        );
+    let is_of_namesake = host_state.has_own_namesake(
+        system,
+        &there.domu,
+        &all_resources_of(there.disks.iter().as_slice()),
+    );
     if has_a_disk && !is_of_namesake {
         let write = PlacementWrite::Mark(mark.clone());
         let saved = placement::save_here(system, &there.domu, &write);

@@ -40,12 +40,12 @@ impl Fleet {
         }
 
         // The lists here have only the domUs of which this host is a standby.
-        let remembered = dead
-            .iter()
-            .flat_map(|host| self.here.remembered.domus_on(host));
-        for domu in self.domus_named(&Vec::from_iter(remembered)) {
-            if domu.is_unknown_to_survivors() {
-                without_config.insert(domu.name);
+        for host in dead {
+            let remembered = Vec::from_iter(self.here.remembered.domus_on(host));
+            for domu in self.domus_named(&remembered) {
+                if domu.is_unknown_to_survivors() || domu.cannot_have_been_on(host) {
+                    without_config.insert(domu.name);
+                }
             }
         }
         without_config.into_iter().collect()
@@ -53,6 +53,11 @@ impl Fleet {
 }
 
 impl Domu<'_> {
+    /// Whether the host has none of its disks, so that a guest of this name there was another one.
+    fn cannot_have_been_on(&self, host: &HostName) -> bool {
+        self.disks().next().is_some() && !self.disks().any(|disk| disk.may_be_on(host))
+    }
+
     fn is_unknown_to_survivors(&self) -> bool {
         !self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !self.is_kept_off()
     }
