@@ -11,9 +11,10 @@ use crate::core::failover::FailoverPlan;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::StartCause;
+use crate::core::start::{DiskDoubt, StartCause};
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::peers::before_joining;
 use crate::msg;
 use crate::system::System;
 
@@ -64,6 +65,17 @@ pub(super) fn check_start(
     snapshot: &DomuSnapshot,
     plan: &FailoverPlan,
 ) -> Result<Option<Message>, Note> {
+    // This host may have been fenced itself, and a third replica could start the domU too.
+    let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(snapshot.resources()));
+    if !standbys.is_empty()
+        && let Some(host) = before_joining::end_own_fence(system, &snapshot.host, &standbys)
+    {
+        return Err(Note::new(
+            DiskDoubt::FenceMayStand(host.clone()).describe(),
+            [OwnCommand::Ping(host.as_str()).as_see()],
+        ));
+    }
+
     let resources = &plan.dead_peer_resources;
     let mut shared = snapshot.shared_replicas.iter();
     let disks = DisksWithoutPeers {

@@ -148,16 +148,8 @@ impl<'a> WantedStart<'a> {
             );
             doubts.extend(why.map(DiskDoubt::DiskOfOther));
         }
-        // A failover has the word of the operator or the cluster, and `block-drbd` asks no host.
-        if is_down_here
-            && matches!(
-                self.cause,
-                StartCause::Boot
-                    | StartCause::DaemonRetry
-                    | StartCause::Operator
-                    | StartCause::ColdArrival
-            )
-        {
+        // A failover does this in its own checks: the gate also judges it for each inventory.
+        if is_down_here && !self.cause.is_failover() && self.cause != StartCause::ColdRollback {
             let resources = own_resources_of(&self.planned.disks);
             let standbys = before_joining::connected_hosts(drbd, &resources);
             let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);

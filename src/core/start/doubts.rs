@@ -71,7 +71,8 @@ impl DiskDoubt {
         match self {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
-            DiskDoubt::DiskOfOther(_) | DiskDoubt::FenceMayStand(_) => is_named_in_failover,
+            DiskDoubt::DiskOfOther(_) => is_named_in_failover,
+            DiskDoubt::FenceMayStand(_) => false,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.

@@ -13,6 +13,11 @@ use crate::host::store::fences;
 use crate::peer::RemoteHost;
 use crate::system::System;
 
+/// Whether this host is a member of our cluster, and has not joined it since it booted.
+pub(crate) fn may_count_as_fenced(system: &dyn System) -> bool {
+    cluster_status::our_config(system).is_some() && !fences::has_joined_since_boot(system)
+}
+
 /// The hosts that have a connected disk of these resources.
 pub(crate) fn connected_hosts(drbd: &DrbdState, resources: &[&ResourceName]) -> Vec<HostName> {
     let mut hosts = Vec::new();
@@ -34,10 +39,7 @@ pub(crate) fn end_own_fence(
     us: &HostName,
     standbys: &[HostName],
 ) -> Option<HostName> {
-    let config = cluster_status::our_config(system)?;
-    if fences::has_joined_since_boot(system) {
-        return None;
-    }
+    let config = cluster_status::our_config(system).filter(|_| may_count_as_fenced(system))?;
     let (mut near, mut far) = (Vec::new(), Vec::new());
     for member in config.names().into_iter().filter(|it| !it.same_host(us)) {
         if has_host(standbys, &member) {

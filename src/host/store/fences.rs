@@ -18,7 +18,7 @@ const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
 
 /// A fence ends a boot, so none stands against a host for which this is true.
 pub(crate) fn has_joined_since_boot(system: &dyn System) -> bool {
-    system.access(Path::new(JOINED_MARK)).is_ok()
+    system.read(Path::new(JOINED_MARK)).is_ok()
 }
 
 pub(crate) fn set_joined(system: &dyn System) -> Result<(), Message> {

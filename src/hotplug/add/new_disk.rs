@@ -3,6 +3,7 @@
 use crate::core::advice::{self, Advice};
 use crate::core::dead_host::DiskDeclaration;
 use crate::core::domu_config::disks::parse_script_target;
+use crate::core::inventory::domu_of;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::start::DiskDoubt;
@@ -11,8 +12,9 @@ use crate::core::start::hotplug::{
 };
 use crate::host::disk_doubts;
 use crate::host::observe::hostname;
+use crate::host::peers::before_joining;
 use crate::host::start_facts;
-use crate::host::store::{autostart_files, status_file};
+use crate::host::store::{autostart_files, domu_lock, status_file};
 use crate::hotplug::caller::{self, XlProcess};
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
@@ -78,6 +80,14 @@ impl<'a> NewDisk<'a> {
             (reason, self.is_shareable_with_other_guests(&backends))
         };
 
+        // Our own commands have ended the fence, which this script cannot: it asks no other host.
+        let is_new_here = matches!(reason, AttachReason::Start | AttachReason::Arrival);
+        if is_new_here && before_joining::may_count_as_fenced(system) && !self.is_received_by_us() {
+            return Ok(AttachDecision::Refuse(msg!(
+                "this host has not joined the cluster, which may still count it as fenced; use xen-migrate instead of xl"
+            )));
+        }
+
         let lock_holder = start_facts::domu_lock_holder(system, &domu);
         // Under xend the source does not wait for the target, and may have demoted its disk
         // already. The arrival then looks like a start. The gate would refuse that because of the
@@ -112,6 +122,12 @@ impl<'a> NewDisk<'a> {
     /// Whether xend attaches the disk, rather than xl or libvirt.
     pub(super) fn is_under_xend(&self) -> bool {
         self.backend.is_xend_drbd_disk
+    }
+
+    /// Whether `migrate2` is receiving the domU, rather than a plain `xl migrate-receive`.
+    fn is_received_by_us(&self) -> bool {
+        let lock = domu_of(self.name).map(|domu| domu_lock::receive_lock_name(&domu));
+        lock.is_some_and(|lock| self.system.lock_holder(&lock).is_some())
     }
 
     fn domu_or_placeholder(&self) -> Result<DomuName, Message> {
