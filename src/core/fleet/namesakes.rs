@@ -98,7 +98,10 @@ fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
 /// The home of the guest that these hosts have. If no file names one, it is a host that starts the
 /// guest at boot: a guest that never migrates needs no table entry.
 fn home_by(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
-    let is_own = |on: &&DomuOnHost<'_>| on.has_config_for_boot && on.takeover.is_none();
+    let is_own = |on: &&DomuOnHost<'_>| {
+        let has_only_leftovers = on.domain().is_none() && !on.domains.is_empty();
+        on.has_config_for_boot && on.takeover.is_none() && !has_only_leftovers
+    };
     home_by_files(hosts).or_else(|| hosts.iter().find(is_own).map(|on| on.host.clone()))
 }
 
