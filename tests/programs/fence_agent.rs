@@ -35,6 +35,8 @@ impl PairWithBmc {
         let lab = Lab::pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script);
         let fleet = temp.path().join("fleet");
         let folder = Folder::make(&fleet, lab, &programs).unwrap();
+        // The lab's own agent would hide Debian's.
+        fs::remove_file(fleet.join("hosts/dom0-beta/bin/fence_ipmilan")).unwrap();
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let port = socket.local_addr().unwrap().port();
         drop(socket);
@@ -126,7 +128,7 @@ fn the_real_agent_switches_a_cut_off_host_off() {
     pair.write_table("password=not-s3cret");
     pair.expect("xen-migrate power dom0-alpha", 4, "Unable to obtain");
     // The agent repeats an option that it does not know, with its value.
-    pair.write_table("password='s3cret!' pasword=s3cret power_timeout=2");
+    pair.write_table("password='s3cret!' pasword=s3cret");
     pair.expect("xen-migrate check", 0, "Did you mean password?");
     pair.expect("xen-migrate power dom0-alpha", 0, "dom0-alpha is on.");
 

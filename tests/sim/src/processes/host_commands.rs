@@ -85,6 +85,7 @@ pub(crate) fn run(folder: &Folder, host: &str, name: &str, args: &[&str]) -> Opt
     // A test whose hosts have real services puts this script there, as it does for DRBD's handlers.
     let services = folder.dir().join("systemctl");
     if name == "systemctl" && services.exists() {
+        #[expect(clippy::disallowed_methods, reason = "it takes the place of systemctl")]
         let ended = Command::new(services).arg(host).args(args).status();
         return Some(Printed::fail(
             ended.ok().and_then(|status| status.code()).unwrap_or(1),
