@@ -47,6 +47,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     }
     if let Some(host) = rebooting_or_running_elsewhere(&domu) {
         context.out(msg!("{} is already running on {}.", name, host));
+        if domu.runs_on_other_disks() {
+            context.warn(msg!(
+                "Warning: its config here has other disks. If that is another domU, it was not started, and needs a name of its own."
+            ));
+        }
     } else {
         if let Some(note) = domu.running_namesake_note() {
             return Err(refusal_with(name, note));

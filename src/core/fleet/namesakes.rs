@@ -95,12 +95,11 @@ fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
     }
 }
 
-/// The home of the guest that these hosts have. If no file names one, it is a host that starts the
-/// guest at boot: a guest that never migrates needs no table entry.
+/// The home of the guest that these hosts have. If no file names one, it is a host that runs the
+/// guest and starts it at boot: a guest that never migrates needs no table entry.
 fn home_by(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
     let is_own = |on: &&DomuOnHost<'_>| {
-        let has_only_leftovers = on.domain().is_none() && !on.domains.is_empty();
-        on.has_config_for_boot && on.takeover.is_none() && !has_only_leftovers
+        on.has_config_for_boot && on.domain().is_some() && on.takeover.is_none()
     };
     home_by_files(hosts).or_else(|| hosts.iter().find(is_own).map(|on| on.host.clone()))
 }
@@ -154,6 +153,13 @@ impl Domu<'_> {
             namesakes,
             ..Domu::new(self.name, self.hosts, self.fleet)
         }
+    }
+
+    /// Whether it runs on none of the disks of its config here. Without a home of its own, that
+    /// config may be out of date, or be that of a new guest.
+    pub(crate) fn runs_on_other_disks(&self) -> bool {
+        let runner = self.current_host();
+        runner.is_some_and(|runner| has_only_other_disks(runner, self.here()))
     }
 
     pub(crate) fn has_namesake_on(&self, host: &HostName) -> bool {
