@@ -62,7 +62,7 @@ pub enum MessagePart {
 }
 
 /// Makes a [`Message`] of a sentence with `{}` placeholders, and their values: names, numbers or
-/// other messages.
+/// other messages. Any other brace must come as a value.
 ///
 /// ```
 /// use xen_drbd::msg;
@@ -72,32 +72,15 @@ pub enum MessagePart {
 #[macro_export]
 macro_rules! msg {
     ($sentence:literal $(, $value:expr)* $(,)?) => {{
-        // Fails to compile unless there are as many values as placeholders. The values are counted
-        // by their source text, because a `const` block cannot evaluate them.
-        const {
-            let value_count = <[&str]>::len(&[$(stringify!($value)),*]);
-            assert!(
-                $crate::core::message::placeholder_count($sentence) == value_count,
-                "a value for each place"
-            )
-        };
+        // Fails to compile unless there are as many values as placeholders. It gets their source
+        // text, because a message has no `Display`.
+        if false {
+            let _ = format_args!($sentence $(, stringify!($value))*);
+        }
         #[allow(unused_imports)]
         use $crate::core::message::ToMessage as _;
-        $crate::core::message::Message::sentence($sentence, vec![$($value.to_message()),*])
+        $crate::core::message::Message::sentence($sentence, [$($value.to_message()),*])
     }};
-}
-
-/// The number of `{}` in a sentence.
-pub const fn placeholder_count(sentence: &str) -> usize {
-    let text = sentence.as_bytes();
-    let (mut at, mut count) = (0, 0);
-    while at + 1 < text.len() {
-        if text[at] == b'{' && text[at + 1] == b'}' {
-            count += 1;
-        }
-        at += 1;
-    }
-    count
 }
 
 /// A value for a placeholder of a sentence. [`Message`] has no `Display`, so it stays a message
@@ -126,8 +109,8 @@ impl ToMessage for &Message {
 
 impl Message {
     /// See [`msg!`](crate::msg).
-    pub fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
-        Message(vec![MessagePart::Sentence(sentence.into(), values)])
+    pub fn sentence<const N: usize>(sentence: &'static str, values: [Message; N]) -> Message {
+        Message(vec![MessagePart::Sentence(sentence.into(), values.into())])
     }
 
     /// Text that is the same in every language.
@@ -249,7 +232,8 @@ mod tests {
     #[test]
     fn values_are_never_read_as_places() {
         assert_eq!(msg!("{}, {}", "{}", "{1}").english(), "{}, {1}");
-        assert_eq!(msg!("{ a } {}", 1).english(), "{ a } 1");
+        let with_braces = Message::sentence("{ a } {}", [Message::plain("1")]);
+        assert_eq!(with_braces.english(), "{ a } 1");
     }
 
     #[test]

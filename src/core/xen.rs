@@ -101,7 +101,7 @@ impl DomainState {
     }
 
     pub(crate) fn to_message(&self) -> Message {
-        Message::sentence(self.in_english(), vec![])
+        Message::sentence(self.in_english(), [])
     }
 }
 

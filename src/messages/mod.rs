@@ -193,7 +193,6 @@ impl Language {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::message::placeholder_count;
     use crate::msg;
 
     #[test]
@@ -220,8 +219,8 @@ mod tests {
             assert!(!entry.text.is_empty(), "fr.po:{}", entry.line);
             if !entry.text.contains("{1}") {
                 assert_eq!(
-                    placeholder_count(&entry.id),
-                    placeholder_count(&entry.text),
+                    entry.id.matches("{}").count(),
+                    entry.text.matches("{}").count(),
                     "fr.po:{}",
                     entry.line
                 );
