@@ -1,14 +1,27 @@
 //! Finds elements and options in the XML of a dump.
 
-use roxmltree::Node;
+use roxmltree::{Node, NodeId};
 
-/// An option that this very element sets in `<section name="GROUP">`. One without a value is `yes`.
-pub(super) fn own_option<'a>(place: Node<'a, '_>, group: &str, name: &str) -> Option<&'a str> {
-    children_named(place, "section")
-        .filter(|s| s.attribute("name") == Some(group))
-        .flat_map(|s| s.children().filter(|o| o.has_tag_name("option")))
-        .find(|o| o.attribute("name") == Some(name))
-        .map(|o| o.attribute("value").unwrap_or("yes"))
+/// An option that a place sets in `<section name="GROUP">`.
+pub(super) struct SetOption<'a> {
+    pub(super) place: NodeId,
+    pub(super) group: &'a str,
+    pub(super) name: &'a str,
+    /// `yes` if it has none.
+    pub(super) value: &'a str,
+}
+
+/// The options of this element and of all places in it.
+pub(super) fn options_in<'a>(element: Node<'a, '_>) -> impl Iterator<Item = SetOption<'a>> {
+    descendants_named(element, "option").filter_map(|option| {
+        let section = option.parent().filter(|it| it.has_tag_name("section"))?;
+        Some(SetOption {
+            place: section.parent()?.id(),
+            group: section.attribute("name")?,
+            name: option.attribute("name")?,
+            value: option.attribute("value").unwrap_or("yes"),
+        })
+    })
 }
 
 /// The elements of this name at any depth.

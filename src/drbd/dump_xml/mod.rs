@@ -45,6 +45,7 @@ use crate::core::names::{HostName, ResourceName, unique};
 use elements::{children_named, descendants_named};
 use local_resource::LocalResource;
 use roxmltree::{Document, Node};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -118,13 +119,16 @@ fn has_boot_timeout(root: Node<'_, '_>) -> bool {
 
 /// Removes the tags of templates. drbdadm 9 opens `<template file="…">` and never closes it
 /// (`adm_dump_xml`), which is no XML. The resource has the template's options already.
-fn without_template_tags(text: &str) -> String {
+fn without_template_tags(text: &str) -> Cow<'_, str> {
+    if !text.contains("template") {
+        return Cow::Borrowed(text);
+    }
     let is_template = |line: &&str| {
         let line = line.trim_start();
         line.starts_with("<template ") || line.starts_with("</template>")
     };
     let lines = text.lines().filter(|line| !is_template(line));
-    lines.collect::<Vec<&str>>().join("\n")
+    Cow::Owned(lines.collect::<Vec<&str>>().join("\n"))
 }
 
 /// Adds a resource to `found` if `host` has it. `Err` says why the resource cannot be used.

@@ -24,11 +24,13 @@ pub struct XenInfo {
 /// `xl info` exits 0 even if it cannot reach the hypervisor. Then `xen_major` is missing, which is
 /// an error here.
 pub(crate) fn info(text: &str) -> Result<XenInfo, UnparsedOutput> {
+    let lines = text.lines().filter_map(|line| line.split_once(':'));
+    let lines: Vec<_> = lines
+        .map(|(name, value)| (name.trim_ascii_end(), value))
+        .collect();
     let value = |key: &str| {
-        text.lines().find_map(|line| {
-            let (name, value) = line.split_once(':')?;
-            (name.trim_end() == key).then(|| value.trim())
-        })
+        let (_, value) = lines.iter().find(|(name, _)| *name == key)?;
+        Some(value.trim())
     };
     let number = |key: &str| match value(key).map(str::parse::<u64>) {
         Some(Ok(number)) => Ok(number),
