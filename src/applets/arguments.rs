@@ -244,6 +244,11 @@ fn command_with_help<C: Parser>(args: &[String], language: &Language) -> clap::C
 
 /// Parses the arguments of one applet, with its help and its errors in the given language.
 fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<C, HelpOrError> {
+    let argv = std::iter::once(name.to_string()).chain(args.iter().cloned());
+    // Laying out and translating the help takes longer than parsing, and is rarely needed.
+    if let Ok(arguments) = C::try_parse_from(argv.clone()) {
+        return Ok(arguments);
+    }
     let command = command_with_help::<C>(args, language);
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
     let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
@@ -251,7 +256,6 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
     let verb = args.first().and_then(|word| command.find_subcommand(word));
     let is_internal = verb.is_some_and(|verb| verb.is_hide_set() || verb.get_name() == "migrate2");
     let is_translated = !language.is_english() && !is_internal;
-    let argv = std::iter::once(name.to_string()).chain(args.iter().cloned());
     command
         .try_get_matches_from(argv)
         .and_then(|matches| C::from_arg_matches(&matches))
