@@ -81,13 +81,22 @@ fn write_if_changed(path: &Path, text: &str) -> io::Result<()> {
 }
 
 fn interfaces(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
-    for (path, text) in lab.with(|f| net_files::all(f, host)) {
+    let files = lab.with(|f| net_files::all(f, host));
+    // Every simulated program comes here, and they rarely change. So one file tells what is there.
+    let (summary_path, summary) = (
+        root.join("sys/class/.net.json"),
+        serde_json::to_string(&files)?,
+    );
+    if fs::read_to_string(&summary_path).is_ok_and(|written| written == summary) {
+        return Ok(());
+    }
+    for (path, text) in files {
         write_if_changed(&root.join(&path[1..]), &text)?;
     }
     for name in remove_what_is_gone(lab, host, root, net_files::FOLDER)? {
         remove_what_is_gone(lab, host, root, &format!("{}/{name}", net_files::FOLDER))?;
     }
-    Ok(())
+    put(&summary_path, &summary)
 }
 
 /// Returns the names that are left in the folder.
