@@ -185,11 +185,20 @@ impl Fleet {
     }
 
     pub fn resource(&self, name: &str) -> Option<&Resource> {
-        self.resources.iter().find(|r| r.name == name)
+        Some(&self.resources[self.position_of(name)?])
     }
 
     pub fn resource_mut(&mut self, name: &str) -> Option<&mut Resource> {
-        self.resources.iter_mut().find(|r| r.name == name)
+        let position = self.position_of(name)?;
+        Some(&mut self.resources[position])
+    }
+
+    /// Every heartbeat searches here several times. The names of a large fleet differ at their end,
+    /// so that is compared first.
+    fn position_of(&self, resource: &str) -> Option<usize> {
+        let last = resource.as_bytes().last();
+        let mut names = self.resources.iter().map(|it| &it.name);
+        names.position(|name| name.as_bytes().last() == last && name == resource)
     }
 
     /// Decides how a new ssh connection ends ([`Quirk::Drops`]).
