@@ -279,7 +279,7 @@ fn the_gate_says_what_was_not_played_and_why() {
         (
             "exit 124",
             1,
-            "== FAILED: real (not finished in 29 minutes)",
+            "== FAILED: real (not finished in 41 minutes)",
         ),
         ("exit 3", 1, "== FAILED: real (see above)"),
     ] {
