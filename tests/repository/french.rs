@@ -8,28 +8,43 @@ use xen_drbd::cli::xen_migrate::XenMigrateCli;
 use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 
-#[test]
-fn every_message_has_its_french() {
-    let french = Language::french();
-    let mut lines = 0;
-    let mut missing = Vec::new();
+/// The sentence of each `msg!`, after the name of its file.
+fn sentences() -> Vec<(String, String)> {
+    let mut found = Vec::new();
     for (file, text) in sources() {
         if file.contains("test") {
             continue;
         }
         let code = code_lines(tests_cut(&text)).collect::<Vec<_>>().join("\n");
         for sentence in code.split("msg!(").skip(1).filter_map(first_string) {
-            let has_words = |line: &&str| line.contains(char::is_alphabetic);
-            for line in sentence.lines().map(str::trim).filter(has_words) {
-                lines += 1;
-                if french.translation(line).is_none() {
-                    missing.push(format!("{file}: {line}"));
-                }
+            found.push((file.clone(), sentence));
+        }
+    }
+    assert!(found.len() > 900, "only {} were found", found.len());
+    found
+}
+
+#[test]
+fn every_message_has_its_french() {
+    let french = Language::french();
+    let mut missing = Vec::new();
+    for (file, sentence) in sentences() {
+        let has_words = |line: &&str| line.contains(char::is_alphabetic);
+        for line in sentence.lines().map(str::trim).filter(has_words) {
+            if french.translation(line).is_none() {
+                missing.push(format!("{file}: {line}"));
             }
         }
     }
-    assert!(lines > 900, "only {lines} lines were found");
     assert_all_translated(&missing);
+}
+
+/// `msg!` also compiles with `{0}`, `{:?}` or `{{`, but would print them as they are.
+#[test]
+fn a_sentence_has_no_braces_but_plain_placeholders() {
+    let mut wrong = sentences();
+    wrong.retain(|(_, sentence)| sentence.replace("{}", "").contains(['{', '}']));
+    assert_eq!(wrong, []);
 }
 
 #[test]
