@@ -16,7 +16,7 @@ use crate::cli::resource_agent::ResourceAgentCli;
 use crate::cli::send_stream::{self, SendStreamCli};
 use crate::cli::verb_groups;
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
-use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::cli::xen_migrate::{Migrate2Cli, XenMigrateCli, XenMigrateVerb};
 use crate::core::cluster::config::FENCE_AGENT;
 use crate::core::file_error::printable;
 use crate::messages::{Language, help, overview, usage};
@@ -76,7 +76,7 @@ pub(super) const APPLETS: [AppletEntry; 7] = [
         // `migrate2 ARGS` is read as `xen-migrate migrate2 ARGS`.
         read: |verb, args, language| {
             let args = [&[verb.to_string()], args].concat();
-            parse("xen-migrate", &args, language).map(Applet::XenMigrate)
+            parse_xen_migrate("xen-migrate", &args, language).map(Applet::XenMigrate)
         },
     },
     AppletEntry {
@@ -198,9 +198,23 @@ fn read_xen_migrate(
     let cli = if nagios::is_nagios_output_requested(args) {
         parse(name, args, &Language::english()).map_err(as_nagios_unknown)
     } else {
-        parse(name, args, language)
+        parse_xen_migrate(name, args, language)
     };
     cli.map(Applet::XenMigrate)
+}
+
+fn parse_xen_migrate(
+    name: &str,
+    args: &[String],
+    language: &Language,
+) -> Result<XenMigrateCli, HelpOrError> {
+    // Its help and its errors are those of the verb.
+    if args.first().is_some_and(|verb| verb == "migrate2")
+        && let Ok(forced_command) = Migrate2Cli::try_parse_from(args)
+    {
+        return Ok(forced_command.into());
+    }
+    parse(name, args, language)
 }
 
 /// Turns an error in the command line into the plugin's UNKNOWN. A monitoring system would take

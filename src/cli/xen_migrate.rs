@@ -379,6 +379,25 @@ pub struct Migrate2Args {
     pub fleet: bool,
 }
 
+/// `xen-migrate migrate2 …` alone. Each request of a peer is a new process, and defining all verbs
+/// takes several times as long as parsing this one.
+#[derive(Debug, Parser)]
+pub(crate) struct Migrate2Cli {
+    #[command(flatten)]
+    everywhere: GlobalOptions,
+    #[command(flatten)]
+    args: Migrate2Args,
+}
+
+impl From<Migrate2Cli> for XenMigrateCli {
+    fn from(cli: Migrate2Cli) -> XenMigrateCli {
+        XenMigrateCli {
+            everywhere: cli.everywhere,
+            verb: XenMigrateVerb::Migrate2(cli.args),
+        }
+    }
+}
+
 const SETUP_HELP: &str = "\
 ALL connects every host to every other, over root's own ssh from this one.
 Each host may then start, stop, migrate and fail over the domUs of all others.
@@ -474,6 +493,25 @@ mod tests {
     #[test]
     fn the_definitions_are_sound() {
         XenMigrateCli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_forced_command_is_read_alike_by_itself_and_as_a_verb() {
+        for line in [
+            "migrate2",
+            "migrate2 --peer beta --fleet --root /x --toolstack=xm",
+            "migrate2 --path /a:/b --requester me --remote-reader fr",
+            "migrate2 --peer beta --peer gamma",
+            "migrate2 --peer=-beta",
+            "migrate2 status",
+            "migrate2 --version",
+            "migrate2 --help",
+        ] {
+            let alone = Migrate2Cli::try_parse_from(line.split(' ')).map(XenMigrateCli::from);
+            let as_verb = XenMigrateCli::try_parse_from(format!("xen-migrate {line}").split(' '));
+            let (alone, as_verb) = (alone.ok(), as_verb.ok());
+            assert_eq!(format!("{alone:?}"), format!("{as_verb:?}"), "{line}");
+        }
     }
 
     #[test]
