@@ -3,7 +3,7 @@
 //! DRBD 9 has a `connection` element for each pair of hosts, and net options can differ between
 //! them. 8.x has none. A `floating` host has no name, so no connection can be matched with it.
 
-use super::elements::{SetOption, children_named, descendants_named, options_in};
+use super::elements::{DumpOptions, children_named, descendants_named};
 use super::host_section::{THIS_HOST, is_diskless, names_of, our_section, short_name, volume};
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
@@ -20,8 +20,7 @@ use std::net::IpAddr;
 pub(super) struct LocalResource<'a, 'i> {
     pub(super) resource: Node<'a, 'i>,
     common: Option<Node<'a, 'i>>,
-    /// All options in the resource and in `common`.
-    set_options: Vec<SetOption<'a>>,
+    dump_options: &'a DumpOptions<'a>,
     /// The section of this host.
     pub(super) section: Node<'a, 'i>,
     /// The names in that section; none if it is `floating`.
@@ -37,6 +36,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
     pub(super) fn find(
         resource: Node<'a, 'i>,
         common: Option<Node<'a, 'i>>,
+        dump_options: &'a DumpOptions<'a>,
         host: &str,
     ) -> Result<Option<Self>, String> {
         let Some(section) = our_section(resource, host)? else {
@@ -48,11 +48,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         Ok(Some(LocalResource {
             resource,
             common,
-            set_options: [resource]
-                .into_iter()
-                .chain(common)
-                .flat_map(options_in)
-                .collect(),
+            dump_options,
             section,
             our_connections: our_connections.copied().collect(),
             names,
@@ -318,17 +314,12 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         group: &str,
         name: &str,
     ) -> Option<&'a str> {
-        let own_option = |place: &Node<'a, 'i>| {
-            let place = place.id();
-            let mut all = self.set_options.iter();
-            all.find(|it| it.name == name && it.group == group && it.place == place)
-        };
-        let option = places
+        let own_option = |place: &Node<'a, 'i>| self.dump_options.find(*place, group, name);
+        places
             .iter()
             .find_map(own_option)
             .or_else(|| own_option(&self.resource))
-            .or_else(|| own_option(self.common.as_ref()?))?;
-        Some(option.value)
+            .or_else(|| own_option(self.common.as_ref()?))
     }
 }
 

@@ -42,7 +42,7 @@ use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{ResourceConfig, UnusableResource};
 use crate::core::inventory::AfterSplitBrain;
 use crate::core::names::{HostName, ResourceName, unique};
-use elements::{children_named, descendants_named};
+use elements::{DumpOptions, children_named, descendants_named};
 use local_resource::LocalResource;
 use roxmltree::{Document, Node};
 use std::borrow::Cow;
@@ -95,9 +95,11 @@ pub(crate) fn parse_dump(text: &str, host: &str) -> Result<ParsedDrbdConf, Strin
     let hosts = descendants_named(root, "host").filter_map(|host| host.attribute("name"));
     let hosts: BTreeSet<&str> = hosts.collect();
     found.hosts = hosts.into_iter().map(String::from).collect();
-    found.waits_at_boot = !has_boot_timeout(root);
+    let options = DumpOptions::read(root);
+    // A timeout of 0 is no limit.
+    found.waits_at_boot = options.values_of("wfc-timeout").all(|value| value == "0");
     for resource in resources {
-        if let Err(why) = add_resource(&mut found, resource, common, host) {
+        if let Err(why) = add_resource(&mut found, resource, common, &options, host) {
             found.unusable_resources.push(UnusableResource {
                 resource: resource.attribute("name").unwrap_or_default().to_string(),
                 devices: devices(resource),
@@ -107,14 +109,6 @@ pub(crate) fn parse_dump(text: &str, host: &str) -> Result<ParsedDrbdConf, Strin
     }
     found.addresses = unique(found.addresses);
     Ok(found)
-}
-
-/// Whether any place in drbd.conf limits the wait for a peer at boot. A `wfc-timeout` of 0 means no
-/// limit.
-fn has_boot_timeout(root: Node<'_, '_>) -> bool {
-    descendants_named(root, "option").any(|option| {
-        option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
-    })
 }
 
 /// Removes the tags of templates. drbdadm 9 opens `<template file="…">` and never closes it
@@ -136,9 +130,10 @@ fn add_resource<'a, 'i>(
     found: &mut ParsedDrbdConf,
     resource: Node<'a, 'i>,
     common: Option<Node<'a, 'i>>,
+    options: &'a DumpOptions<'a>,
     host: &str,
 ) -> Result<(), String> {
-    let Some(our_resource) = LocalResource::find(resource, common, host)? else {
+    let Some(our_resource) = LocalResource::find(resource, common, options, host)? else {
         return Ok(());
     };
     let configured = our_resource.configured(host)?;
