@@ -50,15 +50,20 @@ pub struct DomuConfig {
 /// xendomains takes every file of its directory, so a domU is disabled there by moving its file
 /// away. Here renaming it is enough.
 pub(crate) fn is_config_file_name(name: &str) -> bool {
-    const REFUSED_ENDINGS: &str = "~ # .bak .backup .bck .bkp .orig .old .prev .copy .new .rej \
-        .save .sav .swp .swo .swn .swx .tmp .temp .part .disabled .disable .hidden .off .sxp .xml \
-        .lock .pid .gz .bz2 .xz .zst .zip .tar";
+    const REFUSED_EXTENSIONS: &[&str] = &[
+        "bak", "backup", "bck", "bkp", "orig", "old", "prev", "copy", "new", "rej", "save", "sav",
+        "swp", "swo", "swn", "swx", "tmp", "temp", "part", "disabled", "disable", "hidden", "off",
+        "sxp", "xml", "lock", "pid", "gz", "bz2", "xz", "zst", "zip", "tar",
+    ];
     let lower = name.to_ascii_lowercase();
     let is_plain_name = !name.is_empty()
         && !name.starts_with(['.', '#', '~'])
         && !name.contains('/')
         && !name.chars().any(char::is_control);
-    let has_refused_ending = REFUSED_ENDINGS.split(' ').any(|end| lower.ends_with(end));
+    let has_refused_ending = lower.ends_with(['~', '#'])
+        || lower
+            .rsplit_once('.')
+            .is_some_and(|(_, extension)| REFUSED_EXTENSIONS.contains(&extension));
     let is_readme = lower == "readme" || lower.starts_with("readme.");
     is_plain_name
         && !has_refused_ending
