@@ -234,8 +234,8 @@ impl Fleet {
     }
 
     /// The files of sysfs and `/proc` that tell of all this, by path. The entries in `slaves` and
-    /// `holders` are links on a real host.
-    pub fn block_files(&self, host: &str) -> BTreeMap<String, String> {
+    /// `holders` are links on a real host. With a `device`, those of other devices may be left out.
+    pub fn block_files(&self, host: &str, device: Option<&str>) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
         let mut mounts = vec!["22 1 254:0 / / rw,noatime shared:1 - ext4 /dev/vda rw".to_string()];
         let mut mounted = Vec::new();
@@ -258,6 +258,9 @@ impl Fleet {
             }
         }
         for (stacked, mapping) in self.mappings(host) {
+            if device.is_some_and(|it| it != mapping.name && it != mapping.lower) {
+                continue;
+            }
             let folder = format!("{BLOCK}/{}", mapping.name);
             let name = stacked.mapped_name();
             files.insert(format!("{folder}/dm/name"), format!("{name}\n"));

@@ -48,7 +48,7 @@ fn volumes(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
         let links: Vec<(String, Option<String>)> = all
             .map(|it| (it.path.clone(), f.resolve_stacked(host, &it.path)))
             .collect();
-        let files = (!links.is_empty()).then(|| f.block_files(host));
+        let files = (!links.is_empty()).then(|| f.block_files(host, None));
         (links, files)
     });
     for (path, text) in files.into_iter().flatten() {

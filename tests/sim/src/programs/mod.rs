@@ -152,18 +152,26 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
 pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
     let is_written = || lab.with(|f| f.host(host).files.access(path).is_ok());
     if path.starts_with("/sys/class/block/") || (path == "/proc/self/mountinfo" && !is_written()) {
-        return lab.with(|f| f.block_files(host).remove(path));
+        let device = entry_of("/sys/class/block", path);
+        return lab.with(|f| f.block_files(host, device).remove(path));
     }
     if path.starts_with(net_files::FOLDER) && !is_written() {
-        return lab.with(|f| net_files::all(f, host).remove(path));
+        return lab.with(|f| net_files::near(f, host, path).remove(path));
     }
     let of_a_reboot = lab.with(|f| crate::hotplug::file_of_a_reboot(f.host(host), path));
     of_a_reboot.or_else(|| misc::virtual_file(lab, host, path))
 }
 
+/// The entry of the folder through which the path leads.
+fn entry_of<'a>(folder: &str, path: &'a str) -> Option<&'a str> {
+    let below = path.strip_prefix(folder)?;
+    below.split('/').find(|name| !name.is_empty())
+}
+
 pub fn virtual_folder(lab: &Lab, host: &str, path: &str) -> Option<Vec<String>> {
     if path.starts_with("/sys/class/block/") {
-        let files = lab.with(|f| f.block_files(host)).into_keys();
+        let device = entry_of("/sys/class/block", path);
+        let files = lab.with(|f| f.block_files(host, device)).into_keys();
         let names = files.filter_map(|it| Some(it.strip_prefix(path)?.strip_prefix('/')?.into()));
         return Some(names.collect());
     }

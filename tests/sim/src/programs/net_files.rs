@@ -7,12 +7,20 @@ pub const FOLDER: &str = "/sys/class/net";
 
 /// The files by their paths. A link to another interface is an empty file here.
 pub fn all(fleet: &Fleet, host: &str) -> BTreeMap<String, String> {
+    near(fleet, host, FOLDER)
+}
+
+/// The same, but only of the interface that the path leads to, if it names one.
+pub fn near(fleet: &Fleet, host: &str, path: &str) -> BTreeMap<String, String> {
+    let wanted = super::entry_of(FOLDER, path);
     let here = fleet.host(host);
     let has_card = !fleet.has_quirk(&Quirk::NoCard(host.to_string()));
     let has_link = has_card && !fleet.has_quirk(&Quirk::NoLink(host.to_string()));
     let mut files = BTreeMap::new();
     let mut add = |interface: &str, file: &str, text: &str| {
-        files.insert(format!("{FOLDER}/{interface}/{file}"), format!("{text}\n"));
+        if wanted.is_none_or(|wanted| wanted == interface) {
+            files.insert(format!("{FOLDER}/{interface}/{file}"), format!("{text}\n"));
+        }
     };
     add("lo", "operstate", "unknown");
     for (number, bridge) in here.bridges.iter().enumerate() {
@@ -24,10 +32,10 @@ pub fn all(fleet: &Fleet, host: &str) -> BTreeMap<String, String> {
         }
         let mut has_guest = false;
         for domain in &here.domains {
-            for (index, wanted) in domain.config.bridges.iter().enumerate() {
+            for (index, its_bridge) in domain.config.bridges.iter().enumerate() {
                 let port = format!("vif{}.{index}", domain.id);
                 add(&port, "operstate", "up");
-                if wanted == bridge || (wanted.is_empty() && number == 0) {
+                if its_bridge == bridge || (its_bridge.is_empty() && number == 0) {
                     add(bridge, &format!("lower_{port}"), "");
                     has_guest = true;
                 }
@@ -45,7 +53,7 @@ pub fn all(fleet: &Fleet, host: &str) -> BTreeMap<String, String> {
 pub fn list(fleet: &Fleet, host: &str, folder: &str) -> Option<Vec<String>> {
     let prefix = format!("{}/", folder.trim_end_matches('/'));
     let mut names = Vec::new();
-    for path in all(fleet, host).keys() {
+    for path in near(fleet, host, folder).keys() {
         if let Some(rest) = path.strip_prefix(&prefix) {
             names.extend(rest.split('/').next().map(str::to_string));
         }
