@@ -175,7 +175,8 @@ pump_has_cut() { # a|b
 
 # Waits in the Dom0 until a condition holds; false when it does not within $REAL_PATIENCE.
 until_on() { # a|b condition
-	dom0 "$1" "for _ in \$(seq $REAL_PATIENCE); do if $2; then exit 0; fi; sleep 1; done; exit 1" </dev/null
+	# A `sleep` each second would take a good part of the one emulated processor from what is awaited.
+	dom0 "$1" "exec 3<> <(:); for _ in \$(seq $REAL_PATIENCE); do if $2; then exit 0; fi; read -rt 1 -u 3; done; exit 1" </dev/null
 }
 
 # The same for a command on this machine.
