@@ -56,6 +56,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         let readings = power::read(context.system, &victim.ways);
         print_risks(context, &fleet, victim.host, &readings);
         if has_power(&readings) == Some(false) {
+            check_operator_vouches(context, args, &fleet, victim.host).map_err(by_hand)?;
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
         } else {
             check_domus_could_start(context, args, &fleet, victim.host)?;
@@ -191,6 +192,30 @@ fn check_no_switch_is_swapped(
     Ok(())
 }
 
+/// For a switch that is off already. It has not been seen to cut anything, so the failover rests on
+/// the operator's word: the answer to the question, `--reason`, or an earlier failover.
+fn check_operator_vouches(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &Fleet,
+    host: &HostName,
+) -> CommandResult<()> {
+    let inventories = fleet.inventories();
+    if inventories.iter().any(|it| it.has_declared_dead(host)) {
+        return Ok(());
+    }
+    let text = msg!(
+        "WARNING: the switch of {} is off already. That is no proof: an unused outlet is off too.\nIf {} is still running, its domUs will run twice.",
+        host,
+        host
+    );
+    if args.yes && args.reason.trim().is_empty() && !args.dry_run {
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    context.err(text);
+    Ok(())
+}
+
 /// Does not let a script end a domU that may be running and could start nowhere else.
 fn check_domus_could_start(
     context: Context<'_>,
@@ -230,9 +255,6 @@ fn print_risks(context: Context<'_>, fleet: &Fleet, host: &HostName, readings: &
     }
     for warning in fleet.unasked_host_warnings(slice::from_ref(host)) {
         context.err(warning);
-    }
-    if has_power(readings) == Some(false) {
-        context.out(msg!("By its switch, {} is off already.", host));
     }
     if let Some(sign) = fleet.sign_of_life(host) {
         context.err(msg!(
