@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::names::{HostName, join};
-use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
+use crate::core::power::{POWER_TAB, Power, PowerTable, TrustedWays, Way, WayReading, has_power};
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -35,16 +35,31 @@ const MAX_AGE_OF_LOOK: Duration = Duration::from_secs(10);
 struct Victim<'a> {
     host: &'a HostName,
     ways: Vec<&'a Way>,
+    /// What they have said before any was switched.
+    readings: Vec<WayReading<'a>>,
+}
+
+impl<'a> Victim<'a> {
+    fn was_off_already(&self) -> bool {
+        has_power(&self.readings) == Some(false)
+    }
+
+    /// For a host that was off already, the operator has vouched.
+    fn trusted_ways(&self) -> TrustedWays<'a> {
+        if self.was_off_already() {
+            return TrustedWays::all(&self.ways);
+        }
+        TrustedWays::seen_on(&self.readings)
+    }
 }
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(args, dead));
     let all_dead = whole_host::named_dead_hosts(args, dead);
     let table = power::read_table(context.system).map_err(by_hand)?;
-    let mut victims = Vec::new();
+    let mut ways_of_dead = Vec::new();
     for host in &all_dead {
-        let ways = power::ways_of(&table, host).map_err(by_hand)?;
-        victims.push(Victim { host, ways });
+        ways_of_dead.push((host, power::ways_of(&table, host).map_err(by_hand)?));
     }
 
     let fleet = ask_and_refuse_living(context, &all_dead)?;
@@ -52,16 +67,23 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     // An error in the command must come before the power is cut, not after it.
     fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |_| true)?;
     let mut silence_limit = SILENCE_LIMIT;
-    for victim in &victims {
-        let readings = power::read(context.system, &victim.ways);
-        print_risks(context, &fleet, victim.host, &readings);
-        if has_power(&readings) == Some(false) {
-            check_operator_vouches(context, args, &fleet, victim.host).map_err(by_hand)?;
+    let mut victims = Vec::new();
+    for (host, ways) in ways_of_dead {
+        let readings = power::read(context.system, &ways);
+        print_risks(context, &fleet, host, &readings);
+        let victim = Victim {
+            host,
+            ways,
+            readings,
+        };
+        if victim.was_off_already() {
+            check_operator_vouches(context, args, &fleet, host)?;
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
         } else {
-            check_domus_could_start(context, args, &fleet, victim.host)?;
+            check_domus_could_start(context, args, &fleet, host)?;
             check_no_switch_is_swapped(context, &table, &fleet).map_err(by_hand)?;
         }
+        victims.push(victim);
     }
     if args.dry_run {
         return dry_run(context, args, dead, &fleet, &victims);
@@ -83,7 +105,12 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         Ok(())
     };
     for (position, victim) in victims.iter().enumerate() {
-        let is_off = power::switch_off(context, &victim.ways, &mut look_again);
+        let is_off = power::switch_off(
+            context,
+            &victim.ways,
+            victim.trusted_ways(),
+            &mut look_again,
+        );
         if !is_off.map_err(|failure| match position {
             0 => failure,
             _ => power::after_switching(failure, dead),
@@ -96,14 +123,15 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         }
     }
     wait_for_silence(context, &fleet, &all_dead, silence_limit)?;
-    run_for_host(context, &confirmed(args), dead)
+    run_for_host(context, &confirmed(args, &victims), dead)
         .map(power::exit_after_switching)
         .map_err(|failure| power::after_switching(failure, dead))
 }
 
 /// The options of the failover that follows. The one question has covered it.
-fn confirmed(args: &FailoverArgs) -> FailoverArgs {
+fn confirmed(args: &FailoverArgs, victims: &[Victim<'_>]) -> FailoverArgs {
     let reason = match args.reason.trim() {
+        "" if victims.iter().all(Victim::was_off_already) => "--power-off found it off already",
         "" => "switched off with --power-off",
         typed => typed,
     };
@@ -123,7 +151,10 @@ fn advice_with_reason(args: &FailoverArgs, dead: &HostName) -> Advice {
         fleet: args.fleet,
         reason: None,
     };
-    command.as_fix_if(msg!("you have made sure that it is off"))
+    if args.dead.is_empty() {
+        return command.as_fix_if(msg!("you have made sure that it is off"));
+    }
+    command.as_fix_if(msg!("you have made sure that all of them are off"))
 }
 
 /// Asks all hosts, and refuses if one of the dead ones answers, or might if it could be asked.
@@ -200,17 +231,19 @@ fn check_operator_vouches(
     fleet: &Fleet,
     host: &HostName,
 ) -> CommandResult<()> {
-    let inventories = fleet.inventories();
-    if inventories.iter().any(|it| it.has_declared_dead(host)) {
-        return Ok(());
-    }
     let text = msg!(
         "WARNING: the switch of {} is off already. That is no proof: an unused outlet is off too.\nIf {} is still running, its domUs will run twice.",
         host,
         host
     );
-    if args.yes && args.reason.trim().is_empty() && !args.dry_run {
-        return Err(Failure::new(Exit::Refused, text));
+    let has_word = !args.reason.trim().is_empty() || fleet.has_been_absent_since_declared(host);
+    if args.yes && !has_word && !args.dry_run {
+        // With the same command, because another of its hosts may still have to be switched off.
+        let advice = Advice::Do(msg!(
+            "If you have made sure that {} is off, add: --reason '...'",
+            host
+        ));
+        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
     context.err(text);
     Ok(())
@@ -287,7 +320,7 @@ fn dry_run(
     }
     // There is no plan while a host still holds its disks.
     if victims.iter().all(|victim| fleet.may_be_dead(victim.host)) {
-        return run_for_host(context, &confirmed(args), dead);
+        return run_for_host(context, &confirmed(args, victims), dead);
     }
     context.out(msg!("No changes made (dry run)."));
     Ok(Exit::Done)

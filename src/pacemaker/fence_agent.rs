@@ -5,7 +5,7 @@
 
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::names::HostName;
-use crate::core::power::{Power, Way, has_power};
+use crate::core::power::{Power, TrustedWays, Way, has_power};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::msg;
@@ -105,6 +105,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     }
     let mut readings = power::read(system, &to_read);
     readings.truncate(way_count);
+    // Nobody can be asked here. But `setup` has refused a switch that was off while its host was up.
     if has_power(&readings) == Some(false) {
         system.log(&format!("{host} is off already"));
         return Ok(());
@@ -121,7 +122,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
             .all(|power| !matches!(power, Power::Unknown(_)))
     });
     let answering: Vec<&Way> = readings.iter().map(|reading| reading.way).collect();
-    if power::switch_off(context, &answering, &mut || Ok(()))? {
+    let trusted = TrustedWays::seen_on(&readings);
+    if power::switch_off(context, &answering, trusted, &mut || Ok(()))? {
         return Ok(());
     }
     Err(Failure::new(

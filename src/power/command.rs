@@ -8,7 +8,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::InventoryScope;
 use crate::core::names::HostName;
 use crate::core::power::agent::Order;
-use crate::core::power::{Power, Way, WayReading, has_power};
+use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -99,7 +99,8 @@ fn switch_off(context: Context<'_>, args: &PowerArgs, ways: &[&Way]) -> CommandR
         // The operator may have taken long to answer.
         ask_fleet(context, host)?.check_may_lose_power(host)?;
     }
-    if !super::switch_off(context, ways, &mut || Ok(()))? {
+    // The host has just answered, and is asked again afterwards.
+    if !super::switch_off(context, ways, TrustedWays::all(ways), &mut || Ok(()))? {
         return Err(failed(msg!("No switch confirms that {} is off.", host)));
     }
     let after =

@@ -1,7 +1,7 @@
 //! Asks and switches the power of other hosts, through the fence agents of power-tab.txt.
 //!
-//! Only a switch that was asked again and says "off" is a proof. What an agent says of its own
-//! work is none.
+//! Only a switch that was on, is asked again and says "off" is a proof. What an agent says of its
+//! own work is none.
 
 pub(crate) mod command;
 
@@ -12,7 +12,7 @@ use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::message::Message;
 use crate::core::names::{HostName, has_host, join};
 use crate::core::power::agent::{self, Order};
-use crate::core::power::{POWER_TAB, Power, PowerTable, Switch, Way, WayReading, has_power};
+use crate::core::power::{POWER_TAB, Power, PowerTable, Switch, TrustedWays, Way, WayReading};
 use crate::core::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::power_tab;
@@ -65,9 +65,10 @@ pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a Way]) -> Vec<WayReading<
 
 /// Tries the ways of one host in order, until its switches say that it is off. Returns whether they
 /// do, and prints why a way has failed. `check_first` runs before each order, and can refuse it.
-pub(crate) fn switch_off(
+pub(crate) fn switch_off<'a>(
     context: Context<'_>,
-    ways: &[&Way],
+    ways: &[&'a Way],
+    mut trusted: TrustedWays<'a>,
     check_first: &mut dyn FnMut() -> CommandResult<()>,
 ) -> CommandResult<bool> {
     let system = context.system;
@@ -84,7 +85,8 @@ pub(crate) fn switch_off(
         let complaints = give_order(system, way, Order::Off);
         // An agent can fail and have switched all the same.
         let readings = read(system, ways);
-        if has_power(&readings) == Some(false) {
+        trusted.add_seen_on(&readings);
+        if trusted.prove_off(&readings) {
             context.out(msg!("{} is off.", way.host));
             system.log(&format!("{} is off", way.host));
             return Ok(true);

@@ -236,6 +236,14 @@ impl Fleet {
             && self.witness_that_reaches(host).is_none()
     }
 
+    /// Whether the host was declared dead, and some host's DRBD shows that it has not been back. A
+    /// declaration without a disk can outlast a return.
+    pub(crate) fn has_been_absent_since_declared(&self, host: &HostName) -> bool {
+        let inventories = self.inventories();
+        let mut declarations = inventories.iter().flat_map(|it| &it.dead_hosts);
+        declarations.any(|dead| dead.host.same_host(host) && !dead.disks.is_empty())
+    }
+
     /// A warning for each of these hosts to which no request could even be sent under its name. Its
     /// silence then does not show that it is down.
     pub(crate) fn unasked_host_warnings(&self, hosts: &[HostName]) -> Vec<Message> {

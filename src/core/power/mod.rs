@@ -13,7 +13,7 @@ pub(crate) mod table;
 use crate::core::message::Message;
 use crate::core::names::{HostName, unique};
 use crate::msg;
-use std::fmt;
+use std::{fmt, ptr};
 
 pub(crate) const POWER_TAB: &str = "/etc/xen/power-tab.txt";
 
@@ -75,6 +75,10 @@ pub(crate) struct WayReading<'a> {
     pub way: &'a Way,
     pub answers: Vec<Power>,
 }
+
+/// The ways whose "off" is believed. An unused outlet is off too, so a way must have been seen on,
+/// unless something else will show that the host is off.
+pub(crate) struct TrustedWays<'a>(Vec<&'a Way>);
 
 impl PowerTable {
     pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&Way> {
@@ -153,6 +157,33 @@ impl WayReading<'_> {
 
     pub(crate) fn is_off(&self) -> bool {
         self.answers.iter().all(|power| *power == Power::Off)
+    }
+}
+
+impl<'a> TrustedWays<'a> {
+    pub(crate) fn all(ways: &[&'a Way]) -> TrustedWays<'a> {
+        TrustedWays(ways.to_vec())
+    }
+
+    pub(crate) fn seen_on(readings: &[WayReading<'a>]) -> TrustedWays<'a> {
+        let mut trusted = TrustedWays(Vec::new());
+        trusted.add_seen_on(readings);
+        trusted
+    }
+
+    pub(crate) fn add_seen_on(&mut self, readings: &[WayReading<'a>]) {
+        for reading in readings {
+            if reading.answers.contains(&Power::On) {
+                self.0.push(reading.way);
+            }
+        }
+    }
+
+    /// Whether these readings of all ways prove that their host is off.
+    pub(crate) fn prove_off(&self, readings: &[WayReading<'_>]) -> bool {
+        let is_trusted = |way: &Way| self.0.iter().any(|trusted| ptr::eq(*trusted, way));
+        has_power(readings) == Some(false)
+            && readings.iter().any(|it| it.is_off() && is_trusted(it.way))
     }
 }
 
