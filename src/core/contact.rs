@@ -9,6 +9,7 @@ pub enum Release {
     V0_2,
     V0_3,
     V0_4,
+    V0_5,
     /// This release, or a later one.
     Current,
 }
@@ -79,6 +80,8 @@ impl Release {
             Release::V0_3
         } else if version.starts_with("0.4.") {
             Release::V0_4
+        } else if version.starts_with("0.5.") {
+            Release::V0_5
         } else {
             Release::Current
         }
@@ -125,7 +128,7 @@ mod tests {
         assert!(Release::from_version("0.3.0").supports(Ability::TaggedLines));
         assert!(!Release::from_version("0.3.0").supports(Ability::Lists));
         assert!(Release::from_version("0.4.0").supports(Ability::Lists));
-        assert!(Release::from_version("0.4.0") < Release::Current);
+        assert!(Release::from_version("0.5.0") < Release::Current);
         for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
             assert_eq!(Release::from_version(version), Release::Current);
         }
