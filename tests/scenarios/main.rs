@@ -98,6 +98,8 @@ fn mistakes_are_refused() -> Result<(), Failed> {
         (pair, "expect exit 0"),
         (pair, "expect the best"),
         (pair, "pass 90"),
+        (pair, "log dom0-gamma"),
+        (pair, "in 5s: node dom0-beta asleep"),
         (pair, "arm no-such web"),
         (pair, "dom0-alpha$ echo 'a"),
     ] {

@@ -53,6 +53,14 @@ pub enum Action {
     EndTransport(String),
     PowerOff(String),
     Boot(String),
+    /// A host loses its power together with its BMC.
+    Unplug(String),
+    /// Its BMC answers again. The host stays off.
+    Plug(String),
+    /// The cluster shows a node in this state.
+    Node(String, String),
+    /// The cluster runs its fence agent: the target, and the host that runs it.
+    Fence(String, String),
     /// A new machine with blank disks takes the place of a host.
     Replace(String),
     /// The disk below a resource breaks: host, resource.

@@ -148,6 +148,14 @@ fn split_environment(argv: &[String]) -> (Environment, &[String]) {
     (environment, words)
 }
 
+/// Splits off the words behind `<<<`, each of which is a line of the command's standard input.
+fn split_input(argv: &[String]) -> (&[String], String) {
+    match argv.iter().position(|word| word == "<<<") {
+        Some(at) => (&argv[..at], argv[at + 1..].join("\n") + "\n"),
+        None => (argv, String::new()),
+    }
+}
+
 impl Lab {
     pub fn new(seed: u64) -> Lab {
         Lab::from_fleet(Fleet::new(seed))
@@ -258,9 +266,11 @@ impl Lab {
             }
             pid
         });
-        let system =
-            SimSystem::new(self, host, pid).with_language(Rc::clone(&self.language.borrow()));
         let (environment, words) = split_environment(&argv);
+        let (words, input) = split_input(words);
+        let system = SimSystem::new(self, host, pid)
+            .with_language(Rc::clone(&self.language.borrow()))
+            .with_input(input.as_bytes());
         let ended = self.catch_kill(pid, || self.exec(&system, words, &environment));
         let (out, err) = system.take_output();
         drop(system);
@@ -588,6 +598,15 @@ impl Lab {
             Action::EndTransport(guest) => self.migration(guest, |m| m.transport_ended = true),
             Action::PowerOff(host) => self.with(|f| f.power_off(host)),
             Action::Boot(host) => self.with(|f| f.boot(host)),
+            Action::Unplug(host) => programs::fence_agents::unplug(self, host),
+            Action::Plug(host) => self.with(|f| f.host_mut(host).outlets_off.clear()),
+            Action::Node(node, state) => {
+                programs::pacemaker::set_state(self, node, state).expect("a known state")
+            }
+            Action::Fence(target, host) => {
+                let ran = programs::pacemaker::fence(self, target, host);
+                self.ran.borrow_mut().push(ran);
+            }
             Action::Replace(host) => self.replace_host(host),
             Action::FailDisk(host, resource) => self.with(|f| f.fail_disk(host, resource)),
             Action::ReplaceDisk(host, resource) => self.with(|f| f.replace_disk(host, resource)),

@@ -25,6 +25,13 @@ pub fn write_power_tables(lab: &Lab) {
     });
 }
 
+pub fn unplug(lab: &Lab, host: &str) {
+    lab.with(|fleet| {
+        fleet.host_mut(host).outlets_off = PDUS.map(String::from).into();
+        fleet.power_off(host);
+    });
+}
+
 pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Printed {
     if args == ["-o", "metadata"] {
         let parameters = OPTIONS.map(|name| format!("<parameter name=\"{name}\"/>"));

@@ -3,8 +3,8 @@
 //! A test either writes what `crm_mon` prints on a host, or sets the state of each node with
 //! [`set_state`]. Without either, Pacemaker is not installed.
 
-use crate::Lab;
 use crate::programs::{Ctx, Printed};
+use crate::{Lab, Ran};
 use std::collections::BTreeMap;
 
 const VIEW: &str = "/var/lib/pacemaker/crm_mon.xml";
@@ -39,14 +39,35 @@ pub fn install(lab: &Lab) {
     }
 }
 
-pub fn set_state(lab: &Lab, node: &str, state: &str) -> Result<(), String> {
+pub fn check_state(state: &str) -> Result<(), String> {
     if !NODE_STATES.contains(&state) {
         return Err(format!("the states are: {}", NODE_STATES.join(", ")));
     }
+    Ok(())
+}
+
+pub fn set_state(lab: &Lab, node: &str, state: &str) -> Result<(), String> {
+    check_state(state)?;
     let mut all = states(lab);
     all.insert(node.to_string(), state.to_string());
     save_states(lab, &all);
     Ok(())
+}
+
+/// Runs the fence agent on a host, and records its result as Pacemaker does.
+pub fn fence(lab: &Lab, target: &str, host: &str) -> Ran {
+    let plug = format!("plug={target}");
+    let ran = lab.run(host, &["fence_xen_drbd", "<<<", "action=off", &plug]);
+    let mut all = states(lab);
+    if let Some(state) = all.get_mut(target) {
+        if ran.code == 0 {
+            *state = "fenced".to_string();
+        } else if state == "lost" {
+            *state = "unfenceable".to_string();
+        }
+    }
+    save_states(lab, &all);
+    ran
 }
 
 pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {

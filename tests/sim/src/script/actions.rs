@@ -2,6 +2,7 @@
 
 use super::quirks::quirk;
 use super::words::{command, millis};
+use crate::programs::pacemaker;
 use crate::{Action, Millis, Phase, Stage, When};
 
 pub(super) enum Trigger {
@@ -87,6 +88,13 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
         ["end", "transport", guest] => Action::EndTransport(s(guest)),
         ["power", "off", host] => Action::PowerOff(s(host)),
         ["boot", host] => Action::Boot(s(host)),
+        ["unplug", host] => Action::Unplug(s(host)),
+        ["plug", host] => Action::Plug(s(host)),
+        ["node", node, state] => {
+            pacemaker::check_state(state)?;
+            Action::Node(s(node), s(state))
+        }
+        ["fence", target, "from", host] => Action::Fence(s(target), s(host)),
         ["replace", host] => Action::Replace(s(host)),
         ["fail", "disk", host, resource] => Action::FailDisk(s(host), s(resource)),
         ["replace", "disk", host, resource] => Action::ReplaceDisk(s(host), s(resource)),

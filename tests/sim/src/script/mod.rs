@@ -17,8 +17,8 @@ pub use words::argv;
 use crate::io_errors::IoErrors;
 use crate::{Fleet, Lab, Ran};
 use look::look;
-use std::collections::BTreeSet;
-use times::without_times;
+use std::collections::{BTreeMap, BTreeSet};
+use times::{without_durations, without_times};
 use words::command;
 
 const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
@@ -77,6 +77,8 @@ pub struct Player {
     last: Option<Ran>,
     /// How many results of planned commands have been printed.
     results_printed: usize,
+    /// How many lines of each host's system log have been printed or skipped.
+    log_lines_seen: BTreeMap<String, usize>,
     expected: BTreeSet<String>,
 }
 
@@ -92,6 +94,7 @@ impl Player {
             advised: Vec::new(),
             last: None,
             results_printed: 0,
+            log_lines_seen: BTreeMap::new(),
             expected: BTreeSet::new(),
         })
     }
@@ -116,6 +119,17 @@ impl Player {
             self.printed += &look(&self.lab);
             return Ok(());
         }
+        if let Some(host) = line.strip_prefix("log ") {
+            for line in self.new_log_lines(host)? {
+                let line = without_durations(&without_times(&line));
+                self.printed += format!("  | {line}").trim_end();
+                self.printed += "\n";
+            }
+            return Ok(());
+        }
+        if let Some(host) = line.strip_prefix("skip log ") {
+            return self.new_log_lines(host).map(drop);
+        }
         self.errors.begin();
         let ran = perform(&self.lab, line)?;
         self.print_planned();
@@ -135,6 +149,23 @@ impl Player {
         }
         self.last = Some(ran);
         Ok(())
+    }
+
+    /// What a host has logged since the last call. Repeated lines count once, because their number
+    /// depends on time.
+    fn new_log_lines(&mut self, host: &str) -> Result<Vec<String>, String> {
+        if !self.lab.with(|fleet| fleet.hosts.contains_key(host)) {
+            return Err("no such host".to_string());
+        }
+        let log = self.lab.syslog(host);
+        let seen = self.log_lines_seen.insert(host.to_string(), log.len());
+        let entries = log.iter().skip(seen.unwrap_or(0));
+        let mut lines: Vec<String> = entries
+            .flat_map(|it| it.lines())
+            .map(String::from)
+            .collect();
+        lines.dedup();
+        Ok(lines)
     }
 
     /// Prints the results of planned commands since the last call.

@@ -28,7 +28,6 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
         ["rename", old, new] => crate::rename::rename_host(lab, old, new)?,
         ["pacemaker"] => pacemaker::install(lab),
-        ["node", node, state] => pacemaker::set_state(lab, node, state)?,
         ["pass", time] => lab.pass(millis(time)?),
         ["wait", time] => lab.wait(millis(time)?),
         _ => match trigger(line)? {

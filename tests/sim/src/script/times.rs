@@ -44,3 +44,19 @@ pub(super) fn without_times(line: &str) -> String {
         _ => line,
     }
 }
+
+/// Replaces durations such as `3.1s` and `400ms`, which DRBD's handler logs.
+pub(super) fn without_durations(line: &str) -> String {
+    const SEPARATORS: [char; 4] = [' ', ',', '(', ')'];
+    let mut result = String::new();
+    for part in line.split_inclusive(SEPARATORS) {
+        let word = part.trim_end_matches(SEPARATORS);
+        let unit = word.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+        if unit != word && ["s", "ms", "ns"].contains(&unit) {
+            result += &part.replace(word, "TIME");
+        } else {
+            result += part;
+        }
+    }
+    result
+}
