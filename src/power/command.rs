@@ -41,6 +41,9 @@ fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
 
 fn print_switches(context: Context<'_>, readings: &[WayReading<'_>]) {
     for (switch, power) in readings.iter().flat_map(WayReading::switches) {
+        if let Some(why) = switch.why_read_only() {
+            context.warn(msg!("Warning: {}: {}", switch.to_string(), why));
+        }
         let switch = switch.to_string();
         match power {
             Power::On => context.out(msg!("{}: on", switch)),

@@ -167,7 +167,9 @@ fn give_order(system: &dyn System, way: &Way, order: Order) -> Vec<Option<Messag
     let outputs = system.run_all(&calls, MAX_PARALLEL_AGENTS);
     let complaint = |(switch, output): (&Switch, Result<Output, CallError>)| match output {
         Ok(output) if output.is_success() => None,
-        Ok(output) => Some(switch.complaint(&output.stdout, &output.stderr)),
+        Ok(output) => switch
+            .why_read_only()
+            .or_else(|| Some(switch.complaint(&output.stdout, &output.stderr))),
         Err(error) => Some(why_not_run(&error)),
     };
     switches.zip(outputs).map(complaint).collect()

@@ -204,6 +204,8 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
         .env("PATH", path)
         .env("LC_ALL", "C")
         .env_remove("LANGUAGE");
+    // With this variable, a fence agent takes us for Pacemaker, and drops its own timeouts.
+    command.env_remove("PCMK_service");
     let input = match &call.stdin {
         Input::Nothing => Stdio::null(),
         Input::Bytes(bytes) => files::memfd_with(bytes)

@@ -70,11 +70,16 @@ impl PowerFacts<'_> {
             };
             for option in switch.options.iter().filter(|it| !known.contains(&it.key)) {
                 let place = format!("{POWER_TAB}:{}:{}", switch.line, option.column);
-                let what = msg!("{}: {} does not know this option", place, switch.agent);
-                found.push(table_finding(Note::new(
-                    what,
-                    did_you_mean(&option.key, known),
-                )));
+                if !option.is_for_pacemaker() {
+                    let what = msg!("{}: {} does not know this option", place, switch.agent);
+                    found.push(table_finding(Note::new(
+                        what,
+                        did_you_mean(&option.key, known),
+                    )));
+                } else if !option.is_about_hosts() {
+                    let what = msg!("{}: this option of Pacemaker has no effect here", place);
+                    found.push(table_finding(what.into()));
+                }
             }
         }
         found
@@ -93,6 +98,10 @@ impl PowerFacts<'_> {
                 continue;
             }
             for (switch, power) in reading.switches() {
+                if let Some(why) = switch.why_read_only() {
+                    let what = msg!("{}: {}", switch.to_string(), why);
+                    found.push(Finding::warning(host, CHECK, what));
+                }
                 let switch = switch.to_string();
                 found.push(match power {
                     Power::On => Finding::ok(host, CHECK, msg!("{}: on", switch)),

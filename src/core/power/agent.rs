@@ -10,22 +10,34 @@ use crate::msg;
 
 /// The options whose values may be shown. All others count as secret, since a misspelt `password`
 /// cannot be told from them.
-const PUBLIC_OPTIONS: [&str; 16] = [
+const PUBLIC_OPTIONS: [&str; 28] = [
+    "auth",
     "cipher",
     "ip",
     "ipaddr",
+    "ipmitool_path",
     "ipport",
     "lanplus",
     "login",
     "login_timeout",
+    "method",
     "plug",
     "port",
     "power_timeout",
     "power_wait",
+    "privlvl",
+    "redfish_uri",
     "shell_timeout",
+    "snmp_auth_prot",
+    "snmp_priv_prot",
+    "snmp_sec_level",
+    "snmp_version",
     "ssl",
     "ssl_insecure",
     "ssl_secure",
+    "switch",
+    "systems_uri",
+    "target",
     "username",
 ];
 
@@ -43,10 +55,14 @@ pub(crate) enum Order {
 }
 
 impl Switch {
+    fn options_for_agent(&self) -> impl Iterator<Item = &AgentOption> {
+        self.options.iter().filter(|it| !it.is_for_pacemaker())
+    }
+
     /// The standard input of the agent. Without an `action` it would reboot the host.
     pub(crate) fn input(&self, order: Order) -> String {
         let mut input = String::new();
-        for AgentOption { key, value, .. } in &self.options {
+        for AgentOption { key, value, .. } in self.options_for_agent() {
             // An agent trims each line, and then takes one pair of quotes off the value.
             if value.trim() != value || value.starts_with('"') {
                 input += &format!("{key}=\"{value}\"\n");
@@ -98,9 +114,9 @@ impl Switch {
 
     fn may_quote_secret(&self, text: &str) -> bool {
         let mut secrets = self
-            .options
-            .iter()
-            .filter(|it| !PUBLIC_OPTIONS.contains(&it.key.as_str()));
+            .options_for_agent()
+            // A value with `=` may have swallowed the next option.
+            .filter(|it| !PUBLIC_OPTIONS.contains(&it.key.as_str()) || it.value.contains('='));
         secrets.any(|AgentOption { value, .. }| {
             // Other characters may come back escaped, for a shell or a URL.
             let pieces = value.split(|c: char| !c.is_ascii_alphanumeric());

@@ -17,6 +17,9 @@ use std::{fmt, ptr};
 
 pub(crate) const POWER_TAB: &str = "/etc/xen/power-tab.txt";
 
+/// The only one of Pacemaker's own options that means something here.
+const HOST_MAP: &str = "pcmk_host_map";
+
 /// The agents for management controllers, by the beginning of their names.
 const BMC_AGENTS: [&str; 10] = [
     "fence_alom",
@@ -61,6 +64,10 @@ pub(crate) struct AgentOption {
     pub value: String,
 }
 
+/// What tells one BMC or PDU from another.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Device([Option<String>; 5]);
+
 /// What a switch has answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Power {
@@ -94,8 +101,7 @@ impl PowerTable {
 impl Way {
     /// Whether the way ends with the host's power supply, as a BMC does.
     pub(crate) fn needs_power_of_host(&self) -> bool {
-        let is_bmc = |switch: &Switch| BMC_AGENTS.iter().any(|bmc| switch.agent.starts_with(bmc));
-        self.switches.iter().any(is_bmc)
+        self.switches.iter().any(Switch::is_bmc)
     }
 }
 
@@ -103,7 +109,7 @@ impl Way {
 pub(crate) fn has_separate_outlets(ways: &[&Way]) -> bool {
     let outlets = ways.iter().filter(|way| !way.needs_power_of_host());
     let single = outlets.filter(|way| way.switches.len() == 1);
-    unique(single.map(|way| (way.switches[0].address(), way.switches[0].plug()))).len() > 1
+    unique(single.map(|way| (way.switches[0].device(), way.switches[0].plug()))).len() > 1
 }
 
 impl Switch {
@@ -122,22 +128,43 @@ impl Switch {
         self.option(&["plug", "port"])
     }
 
-    /// Whether both lines would switch the same thing, or the same outlet among others.
-    fn overlaps(&self, other: &Switch) -> bool {
-        let is_equal = |name| self.option(&[name]) == other.option(&[name]);
-        let is_same_device = self.address() == other.address()
-            && (self.address().is_some() || self.agent == other.agent)
-            && ["ipport", "systems_uri", "target"]
-                .into_iter()
-                .all(is_equal);
-        match (self.plug(), other.plug()) {
-            (Some(ours), Some(theirs)) => {
-                let is_shared = |plug: &str| theirs.split(',').any(|their| their == plug);
-                is_same_device && ours.split(',').any(is_shared)
-            }
-            (None, None) => is_same_device && self.address().is_some(),
-            _ => false,
-        }
+    fn is_bmc(&self) -> bool {
+        BMC_AGENTS.iter().any(|bmc| self.agent.starts_with(bmc))
+    }
+
+    fn device(&self) -> Device {
+        let parts = [
+            self.address().or(Some(&self.agent)),
+            self.option(&["ipport"]),
+            self.option(&["systems_uri"]),
+            self.option(&["target"]),
+            // Its place in a chain of PDUs that have one address.
+            self.option(&["switch"]).or(Some("1")),
+        ];
+        Device(parts.map(|part| part.map(String::from)))
+    }
+
+    /// Why it would refuse an order, although it tells its state.
+    pub(crate) fn why_read_only(&self) -> Option<Message> {
+        let level = self.option(&["privlvl"])?.to_ascii_lowercase();
+        matches!(level.as_str(), "user" | "callback").then(|| {
+            msg!(
+                "privlvl={} may not switch the power; use privlvl=operator",
+                level
+            )
+        })
+    }
+}
+
+impl AgentOption {
+    /// Whether Pacemaker would keep it to itself, and not give it to the agent.
+    pub(crate) fn is_for_pacemaker(&self) -> bool {
+        self.key.starts_with("pcmk_")
+    }
+
+    /// Whether it only says whose switch this is, which the table does too.
+    pub(crate) fn is_about_hosts(&self) -> bool {
+        [HOST_MAP, "pcmk_host_list", "pcmk_host_check"].contains(&self.key.as_str())
     }
 }
 
@@ -218,6 +245,9 @@ impl fmt::Display for Switch {
         f.write_str(&self.agent)?;
         if let Some(address) = self.address() {
             write!(f, " {address}")?;
+        }
+        if let Some(position) = self.option(&["switch"]) {
+            write!(f, " switch {position}")?;
         }
         if let Some(plug) = self.plug() {
             write!(f, " plug {plug}")?;

@@ -4,11 +4,12 @@
 //! The file has passwords, and a slip can put one into any column. So a fault has only its place,
 //! and never quotes the file.
 
-use super::{AgentOption, PowerTable, Switch, Way};
+use super::{AgentOption, Device, HOST_MAP, PowerTable, Switch, Way};
 use crate::core::file_error::Fault;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::msg;
+use std::collections::HashMap;
 
 /// Twenty hosts with a BMC and four outlets each need 100.
 const MAX_SWITCHES: usize = 1000;
@@ -43,9 +44,33 @@ struct Word {
     text: String,
 }
 
+/// The first line that has named each outlet, with its host. A BMC has one outlet, without a name.
+#[derive(Default)]
+struct UsedOutlets(HashMap<Device, HashMap<String, (u32, HostName)>>);
+
+impl UsedOutlets {
+    /// Adds the outlets of a switch. The error is the line that has one of them for another host.
+    fn add(&mut self, switch: &Switch, host: &HostName) -> Result<(), u32> {
+        if switch.address().is_none() && switch.plug().is_none() {
+            return Ok(());
+        }
+        let outlets = self.0.entry(switch.device()).or_default();
+        for plug in switch.plug().unwrap_or_default().split(',') {
+            let (line, owner) = outlets
+                .entry(plug.to_string())
+                .or_insert_with(|| (switch.line, host.clone()));
+            if !owner.same_host(host) {
+                return Err(*line);
+            }
+        }
+        Ok(())
+    }
+}
+
 /// The table, or the first fault of each line that has one.
 pub(crate) fn parse(text: &str) -> Result<PowerTable, Vec<Fault>> {
     let mut table = PowerTable::default();
+    let mut used = UsedOutlets::default();
     let mut faults = Vec::new();
     let mut line_count = 0;
     let mut last_number = None;
@@ -61,7 +86,7 @@ pub(crate) fn parse(text: &str) -> Result<PowerTable, Vec<Fault>> {
             Ok(words) if words[0].text == "+" && !faults.is_empty() => {
                 parse_switch(&words, number).map(drop)
             }
-            Ok(words) => add_line(&mut table, &words, number),
+            Ok(words) => add_line(&mut table, &mut used, &words, number),
             Err(fault) => Err(fault),
         };
         faults.extend(added.err());
@@ -91,11 +116,10 @@ fn split_words(line: &str, number: u32) -> Result<Vec<Word>, Fault> {
         };
         let mut text = String::new();
         let mut open_quote = None;
+        let mut value_start = None;
         while let Some((c, at)) = chars.next_if(|(c, _)| open_quote.is_some() || !c.is_whitespace())
         {
-            let begins_value = text
-                .split_once('=')
-                .is_some_and(|(_, value)| value.is_empty());
+            let begins_value = value_start == Some(text.len());
             match open_quote {
                 _ if c.is_control() => {
                     return Err(Fault::new(number, at, msg!("a control character"), ""));
@@ -114,6 +138,9 @@ fn split_words(line: &str, number: u32) -> Result<Vec<Word>, Fault> {
                 }
                 _ => text.push(c),
             }
+            if c == '=' {
+                value_start.get_or_insert(text.len());
+            }
         }
         if let Some((_, at)) = open_quote {
             return Err(unclosed_quote(at));
@@ -123,7 +150,12 @@ fn split_words(line: &str, number: u32) -> Result<Vec<Word>, Fault> {
 }
 
 /// Adds a line that has at least one word.
-fn add_line(table: &mut PowerTable, words: &[Word], line: u32) -> Result<(), Fault> {
+fn add_line(
+    table: &mut PowerTable,
+    used: &mut UsedOutlets,
+    words: &[Word],
+    line: u32,
+) -> Result<(), Fault> {
     let first = &words[0];
     let fault = |what: Message| Fault::new(line, first.column, what, "");
     let continues_way = first.text == "+";
@@ -134,13 +166,15 @@ fn add_line(table: &mut PowerTable, words: &[Word], line: u32) -> Result<(), Fau
             .parse()
             .map_err(|_| fault(msg!("a line begins with the name of a host, or with `+`")))?,
     };
-    let switch = parse_switch(words, line)?;
+    let mut switch = parse_switch(words, line)?;
+    switch.options.extend(plug_from_host_map(&switch, &host));
 
     // A copied line whose address was not changed would switch a healthy host off.
-    let other_ways = table.ways.iter().filter(|way| !way.host.same_host(&host));
-    let mut other_switches = other_ways.flat_map(|way| &way.switches);
-    if let Some(other) = other_switches.find(|other| other.overlaps(&switch)) {
-        let what = msg!("line {} has the same switch for another host", other.line);
+    if let Err(other_line) = used.add(&switch, &host) {
+        let mut what = msg!("line {} has the same switch for another host", other_line);
+        if switch.plug().is_none() && !switch.is_bmc() {
+            what = msg!("{}; name the outlet of each with plug=", what);
+        }
         return Err(fault(what));
     }
 
@@ -152,6 +186,23 @@ fn add_line(table: &mut PowerTable, words: &[Word], line: u32) -> Result<(), Fau
         }),
     }
     Ok(())
+}
+
+/// Pacemaker takes a host's outlet from a map such as `alpha:1;beta:2,3`. No agent reads that.
+fn plug_from_host_map(switch: &Switch, host: &HostName) -> Option<AgentOption> {
+    if switch.plug().is_some() || switch.is_bmc() {
+        return None;
+    }
+    let map = switch.options.iter().find(|it| it.key == HOST_MAP)?;
+    let entries = map.value.split([';', ' ']);
+    let (_, plug) = entries
+        .filter_map(|entry| entry.split_once([':', '=']))
+        .find(|(name, _)| name.parse().is_ok_and(|name| host.same_host(&name)))?;
+    why_refused("plug", plug).is_none().then(|| AgentOption {
+        column: map.column,
+        key: "plug".to_string(),
+        value: plug.to_string(),
+    })
 }
 
 /// Parses the words after the host.
@@ -198,6 +249,11 @@ fn parse_option(word: &Word) -> Result<AgentOption, Message> {
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'))
     };
+    if matches!(word.text.as_str(), "op" | "meta" | "params") {
+        return Err(msg!(
+            "this word belongs to pcs or crm; keep only the options of the agent"
+        ));
+    }
     let Some((key, value)) = word.text.split_once('=').filter(|(key, _)| is_key(key)) else {
         return Err(msg!(
             "an option is written key=value, with quotes around a value that has spaces"
@@ -218,7 +274,7 @@ fn why_refused(key: &str, value: &str) -> Option<Message> {
     let why = match key {
         "action" | "option" => msg!("xen-migrate chooses the action itself"),
         // These values are shown, so they must not have swallowed the next option.
-        "ip" | "ipaddr" | "plug" | "port" if value.contains(['=', '@']) => {
+        "ip" | "ipaddr" | "plug" | "port" | "switch" if value.contains(['=', '@']) => {
             return Some(msg!(
                 "an address or a plug has no `=` or `@`; is a space missing?"
             ));
@@ -336,6 +392,32 @@ mod tests {
         assert!(!is_refused("ip=a plug=1", "ip=a plug=11"));
         assert!(!is_refused("ip=a ipport=623", "ip=a ipport=624"));
         assert!(!is_refused("ip=a plug=1", "ip=b plug=1"));
+        assert!(!is_refused("ip=a switch=1 plug=3", "ip=a switch=2 plug=3"));
+        assert!(is_refused("ip=a switch=1 plug=3", "ip=a plug=3"));
+    }
+
+    #[test]
+    fn a_host_map_gives_the_plug_that_is_missing() {
+        for (rest, plug) in [
+            ("fence_apc pcmk_host_map=beta:1;alpha:2,3", Some("2,3")),
+            ("fence_apc pcmk_host_map='b=1 alpha.example=2'", Some("2")),
+            ("fence_apc pcmk_host_map=alpha:2 port=7", Some("7")),
+            ("fence_apc pcmk_host_map=alpha2:2", None),
+            ("fence_apc pcmk_host_map=alpha:2password=s3cret", None),
+            ("fence_ipmilan pcmk_host_map=alpha:2", None),
+        ] {
+            let table = parse(&format!("alpha {rest}")).unwrap();
+            assert_eq!(table.ways[0].switches[0].plug(), plug, "{rest}");
+        }
+    }
+
+    /// In quadratic time, each of these would take many minutes.
+    #[test]
+    fn long_words_are_read() {
+        assert_eq!(faults(&"x".repeat(5_000_000)).len(), 1);
+        let (ones, twos) = (",1".repeat(200_000), ",2".repeat(200_000));
+        let text = format!("alpha fence_apc plug=1{ones}\nbeta fence_apc plug=2{twos}");
+        assert!(parse(&text).is_ok());
     }
 
     #[test]
