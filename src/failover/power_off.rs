@@ -4,18 +4,18 @@
 //! The failover that follows is the usual one. It still probes the hosts before each start.
 
 use super::run_for_host;
-use super::whole_host::{self, ask};
+use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::fleet::Fleet;
 use crate::core::names::{HostName, join};
-use crate::core::power::{POWER_TAB, Power, PowerTable, TrustedWays, Way, WayReading, has_power};
+use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
-use crate::peer::{PeerFault, RemoteHost};
+use crate::power::Outcome;
+use crate::power::guard::{self, Guard};
 use crate::system::SleepEnd;
 use crate::{fleet, msg, power};
 use std::slice;
@@ -27,9 +27,6 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(120);
 /// If its switch was off before, a host that goes on responding has another one. Waiting longer
 /// would only give a failing link the time to look like its death.
 const SILENCE_LIMIT_IF_OFF_ALREADY: Duration = Duration::from_secs(30);
-
-/// How old the last look at a host may be when it is switched off.
-const MAX_AGE_OF_LOOK: Duration = Duration::from_secs(10);
 
 /// A host that is to be switched off.
 struct Victim<'a> {
@@ -62,14 +59,13 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         ways_of_dead.push((host, power::ways_of(&table, host).map_err(by_hand)?));
     }
 
-    let fleet = ask_and_refuse_living(context, &all_dead)?;
-    let mut last_look = context.system.clock();
+    let (mut guard, fleet) = Guard::for_dead(context, &table, &all_dead)?;
     // An error in the command must come before the power is cut, not after it.
     fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |_| true)?;
     let mut silence_limit = SILENCE_LIMIT;
     let mut victims = Vec::new();
     for (host, ways) in ways_of_dead {
-        let readings = power::read(context.system, &ways);
+        let readings = guard.read(&ways);
         print_risks(context, &fleet, host, &readings);
         let victim = Victim {
             host,
@@ -81,7 +77,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
         } else {
             check_domus_could_start(context, args, &fleet, host)?;
-            check_no_switch_is_swapped(context, &table, &fleet).map_err(by_hand)?;
+            guard.check_no_switch_is_swapped(host).map_err(by_hand)?;
         }
         victims.push(victim);
     }
@@ -96,25 +92,13 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         ))?;
     }
 
-    // A host may come back while the operator thinks, or while a silent switch is tried.
-    let mut look_again = || {
-        if context.system.clock() > last_look + MAX_AGE_OF_LOOK {
-            ask_and_refuse_living(context, &all_dead)?;
-            last_look = context.system.clock();
-        }
-        Ok(())
-    };
     for (position, victim) in victims.iter().enumerate() {
-        let is_off = power::switch_off(
-            context,
-            &victim.ways,
-            victim.trusted_ways(),
-            &mut look_again,
-        );
-        if !is_off.map_err(|failure| match position {
+        let outcome = power::switch_off(context, &victim.ways, victim.trusted_ways(), &mut guard);
+        let outcome = outcome.map_err(|failure| match position {
             0 => failure,
             _ => power::after_switching(failure, dead),
-        })? {
+        })?;
+        if outcome != Outcome::Off {
             let text = msg!(
                 "No switch confirms that {} is off. No domU was started.",
                 victim.host
@@ -155,72 +139,6 @@ fn advice_with_reason(args: &FailoverArgs, dead: &HostName) -> Advice {
         return command.as_fix_if(msg!("you have made sure that it is off"));
     }
     command.as_fix_if(msg!("you have made sure that all of them are off"))
-}
-
-/// Asks all hosts, and refuses if one of the dead ones answers, or might if it could be asked.
-fn ask_and_refuse_living(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
-    let mut fleet = ask_fleet(context, all_dead)?;
-    // A host to which DRBD is connected here has had no witness yet.
-    let mut unprobed = all_dead.to_vec();
-    unprobed.retain(|host| !fleet.has_answered(host) && !fleet.may_be_dead(host));
-    fleet::ask_witnesses(context.system, &mut fleet, &unprobed);
-    for host in all_dead {
-        fleet::check_host_name(&fleet, host)?;
-        fleet.check_does_not_answer(host)?;
-        if let Some(no_answer) = fleet.no_answer(host).filter(|it| it.may_have_responded()) {
-            check_ping_fails(context, &fleet.here.host, host, no_answer)?;
-        }
-    }
-    fleet.check_is_not_isolated(all_dead)?;
-    Ok(fleet)
-}
-
-/// For a host that has responded with an error. That is a hang only if it fails a ping too, and not
-/// because of the keys.
-fn check_ping_fails(
-    context: Context<'_>,
-    us: &HostName,
-    host: &HostName,
-    no_answer: &NoAnswer,
-) -> CommandResult<()> {
-    let text = match RemoteHost::new(context.system, us, host)
-        .ping()
-        .map_err(|error| error.fault)
-    {
-        Ok(_) => msg!("{} answers, so it is not switched off.", host),
-        Err(PeerFault::Unreachable(why)) if why.is_fault_of_setup() => {
-            msg!(
-                "{} cannot be asked, and may be well. It is not switched off.",
-                host
-            )
-        }
-        Err(_) => return Ok(()),
-    };
-    let cause = Note::new(no_answer.describe(), no_answer.advice.clone());
-    Err(Failure::new(Exit::Refused, text).with_cause(cause))
-}
-
-/// If the switch of a host that answers is off, it may be that of the dead host. The one that is
-/// about to be used would then be that of the living host.
-fn check_no_switch_is_swapped(
-    context: Context<'_>,
-    table: &PowerTable,
-    fleet: &Fleet,
-) -> CommandResult<()> {
-    let ways = table.ways.iter();
-    let of_living: Vec<&Way> = ways.filter(|way| fleet.has_answered(&way.host)).collect();
-    for reading in power::read(context.system, &of_living) {
-        if let Some(what) = reading.fault_if_host_is_up() {
-            let text = msg!(
-                "{}: {}\nThe hosts may be swapped in {}. Nothing is switched off.",
-                reading.way.host,
-                what,
-                POWER_TAB
-            );
-            return Err(Failure::new(Exit::Refused, text));
-        }
-    }
-    Ok(())
 }
 
 /// For a switch that is off already. It has not been seen to cut anything, so the failover rests on
@@ -272,11 +190,6 @@ fn check_domus_could_start(
     }
     context.err(text);
     Ok(())
-}
-
-fn ask_fleet(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
-    let here = ask::inventory_for_failover(context, &inspect_host(context)?)?;
-    Ok(ask::ask_all_about(context, here, all_dead))
 }
 
 /// Says what the operator must know before the question.
@@ -335,7 +248,7 @@ fn wait_for_silence(
 ) -> CommandResult<()> {
     let until = context.system.clock() + limit;
     loop {
-        let fleet = ask_fleet(context, all_dead)
+        let fleet = guard::ask_about_dead(context, all_dead)
             .map_err(|failure| power::after_switching(failure, &all_dead[0]))?;
         power::check_wiring(before, &fleet, all_dead)?;
         let Some(host) = all_dead.iter().find(|host| !fleet.may_be_dead(host)) else {

@@ -3,23 +3,27 @@
 //! It uses power-tab.txt as `failover --power-off` does. So the passwords stay out of the cluster's
 //! configuration, and only a switch that was read again and says "off" completes a fence.
 
+use crate::core::cluster::lead::Attempt;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::Message;
 use crate::core::names::HostName;
-use crate::core::power::{Power, TrustedWays, Way, has_power};
+use crate::core::power::{TrustedWays, Way, WayReading, has_power};
+use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::store::failed_fences;
 use crate::msg;
-use crate::power;
-use crate::system::To;
+use crate::power::guard::{self, Guard};
+use crate::power::{self, Outcome};
+use crate::system::{System, To};
 use std::time::Duration;
 
 const META_DATA: &str = include_str!("fence-meta-data.xml");
 
 const MAX_INPUT_BYTES: usize = 64 * 1024;
 
-/// How long one of a pair waits before it switches the other off. With ten seconds of lead, the
-/// first has always survived switches that take four.
-const HEAD_START: Duration = Duration::from_secs(15);
+/// How often a fence that waits looks whether its host is back.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The exit code of `status` for a host that is off.
 const IS_OFF: i32 = 2;
@@ -54,7 +58,7 @@ fn perform(context: Context<'_>, action: Option<&str>) -> CommandResult<i32> {
         "monitor" | "validate-all" => {}
         "list" => list(context)?,
         "status" => return status(context, &target()?),
-        "off" => switch_off(context, &target()?)?,
+        "off" => fence(context, &target()?)?,
         other => return Err(failed(msg!("no such action: {}", other))),
     }
     Ok(0)
@@ -84,6 +88,21 @@ fn status(context: Context<'_>, host: &HostName) -> CommandResult<i32> {
     }
 }
 
+/// Switches the host off, or remembers why not.
+fn fence(context: Context<'_>, host: &HostName) -> CommandResult<()> {
+    let system = context.system;
+    let result = switch_off(context, host);
+    match &result {
+        Ok(()) => failed_fences::forget(system, host),
+        Err(failure) => {
+            let why = failure.text();
+            system.log(&format!("{host} is not fenced: {}", why.english()));
+            failed_fences::save(system, host, &why);
+        }
+    }
+    result
+}
+
 fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let system = context.system;
     let (table, us) = (power::read_table(system)?, hostname::host(system)?);
@@ -97,37 +116,66 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
         .as_ref()
         .and_then(|config| config.preferred_survivor());
 
+    let ways = power::ways_of(&table, host)?;
+    let mut guard = Guard::for_lost(context, &table, host)?;
+
     // Both of a pair read the switches of both, so a silent one delays them alike.
-    let mut to_read = power::ways_of(&table, host)?;
-    let way_count = to_read.len();
+    let mut to_read = ways.clone();
     if survivor.is_some() {
         to_read.extend(table.ways_of(&us));
     }
-    let mut readings = power::read(system, &to_read);
-    readings.truncate(way_count);
+    let has_silent_switch = !guard.read(&to_read).iter().all(WayReading::has_answered);
+    let answered_at = system.clock();
+    let mut readings = guard.read(&ways);
     // Nobody can be asked here. But `setup` has refused a switch that was off while its host was up.
     if has_power(&readings) == Some(false) {
         system.log(&format!("{host} is off already"));
         return Ok(());
     }
-    if survivor.is_some_and(|survivor| survivor.same_host(host)) {
-        system.sleep_uninterrupted(HEAD_START);
+
+    // A silent switch would only use up the lead, or keep the watchdog's turn waiting.
+    let mut reasons: Vec<Message> = readings.iter().flat_map(WayReading::complaints).collect();
+    readings.retain(WayReading::has_answered);
+    if readings.is_empty() {
+        return Err(unconfirmed(host, reasons));
     }
 
-    // A silent switch would only use up the head start, or keep the watchdog's turn waiting.
-    readings.retain(|reading| {
-        reading
-            .answers
-            .iter()
-            .all(|power| !matches!(power, Power::Unknown(_)))
-    });
+    let now = Moment::from(system.now());
+    let mut attempt = Attempt {
+        turn: 0,
+        follows_failure: failed_fences::read(system, host).is_some_and(|it| it.is_recent(now)),
+        has_silent_switch,
+    };
+    if let Some(first_host) = survivor {
+        let data = guard::own_data(system)?;
+        data.check_may_win_against(host)?;
+        attempt.turn = data.turn(first_host.same_host(&us));
+    }
+    wait_while_lost(system, host, answered_at + attempt.wait())?;
+
     let answering: Vec<&Way> = readings.iter().map(|reading| reading.way).collect();
     let trusted = TrustedWays::seen_on(&readings);
-    if power::switch_off(context, &answering, trusted, &mut || Ok(()))? {
-        return Ok(());
+    match power::switch_off(context, &answering, trusted, &mut guard)? {
+        Outcome::Off => Ok(()),
+        Outcome::Unconfirmed(more) => {
+            reasons.extend(more);
+            Err(unconfirmed(host, reasons))
+        }
     }
-    Err(Failure::new(
-        Exit::Failed,
-        msg!("No switch confirms that {} is off.", host),
-    ))
+}
+
+/// Gives up as soon as the host is back, because the cluster does nothing else during a fence.
+fn wait_while_lost(system: &dyn System, host: &HostName, until: Duration) -> CommandResult<()> {
+    // No look is so late that it could delay the order.
+    while system.clock() + 2 * LOOK_INTERVAL < until {
+        system.sleep_uninterrupted(LOOK_INTERVAL);
+        guard::check_is_lost(system, host)?;
+    }
+    system.sleep_uninterrupted(until.saturating_sub(system.clock()));
+    Ok(())
+}
+
+fn unconfirmed(host: &HostName, mut reasons: Vec<Message>) -> Failure {
+    reasons.insert(0, msg!("No switch confirms that {} is off.", host));
+    failed(Message::join(reasons, "\n"))
 }

@@ -2,14 +2,13 @@
 //!
 //! `off` is for a host that was emptied. A dead one is switched off by `failover --power-off`.
 
+use super::Outcome;
+use super::guard::{self, Guard};
 use crate::cli::power::{PowerArgs, PowerOrder};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::Fleet;
-use crate::core::inventory::InventoryScope;
 use crate::core::names::HostName;
 use crate::core::power::agent::Order;
-use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
-use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
+use crate::core::power::{Power, PowerTable, TrustedWays, Way, WayReading, has_power};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;
@@ -21,7 +20,7 @@ pub(crate) fn run(context: Context<'_>, args: &PowerArgs) -> CommandResult {
     match args.order {
         None => show(context, &args.host, &ways),
         Some(PowerOrder::On) => switch_on(context, &args.host, &ways),
-        Some(PowerOrder::Off) => switch_off(context, args, &ways),
+        Some(PowerOrder::Off) => switch_off(context, args, &table, &ways),
     }
 }
 
@@ -78,47 +77,39 @@ fn switch_on(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandRes
     Ok(Exit::Done)
 }
 
-fn switch_off(context: Context<'_>, args: &PowerArgs, ways: &[&Way]) -> CommandResult {
+fn switch_off(
+    context: Context<'_>,
+    args: &PowerArgs,
+    table: &PowerTable,
+    ways: &[&Way],
+) -> CommandResult {
     let host = &args.host;
     if hostname::host(context.system)?.same_host(host) {
         let text = msg!("A host cannot switch itself off. Type this on another one.");
         return Err(Failure::new(Exit::Refused, text));
     }
-    let before = ask_fleet(context, host)?;
-    if let Err(refusal) = before.check_may_lose_power(host) {
+    let is_off = || has_power(&super::read(context.system, ways)) == Some(false);
+    let (mut guard, before) = match Guard::for_emptied(context, table, host) {
         // A host that is off cannot show that it is empty.
-        let is_off = || has_power(&super::read(context.system, ways)) == Some(false);
-        if refusal.exit == Exit::Unreachable && is_off() {
+        Err(refusal) if refusal.exit == Exit::Unreachable && is_off() => {
             context.out(msg!("{} is off.", host));
             return Ok(Exit::Done);
         }
-        return Err(refusal);
-    }
+        guarded => guarded?,
+    };
+    guard.check_no_switch_is_swapped(host)?;
     if !args.yes {
         context.confirm(&msg!(
             "{} runs no domU. Cut its power, without a shutdown? [y/N]",
             host
         ))?;
-        // The operator may have taken long to answer.
-        ask_fleet(context, host)?.check_may_lose_power(host)?;
     }
     // The host has just answered, and is asked again afterwards.
-    if !super::switch_off(context, ways, TrustedWays::all(ways), &mut || Ok(()))? {
+    if super::switch_off(context, ways, TrustedWays::all(ways), &mut guard)? != Outcome::Off {
         return Err(failed(msg!("No switch confirms that {} is off.", host)));
     }
-    let after =
-        ask_fleet(context, host).map_err(|failure| super::after_switching(failure, host))?;
+    let after = guard::ask_about_emptied(context, host)
+        .map_err(|failure| super::after_switching(failure, host))?;
     super::check_wiring(&before, &after, slice::from_ref(host))?;
     Ok(Exit::Done)
-}
-
-fn ask_fleet(context: Context<'_>, host: &HostName) -> CommandResult<Fleet> {
-    let here = own_inventory::inspect(context, &InventoryScope::default(), None)?;
-    let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    Ok(fleet::ask(
-        context.system,
-        here,
-        &request,
-        slice::from_ref(host),
-    ))
 }

@@ -4,6 +4,7 @@
 //! own work is none.
 
 pub(crate) mod command;
+pub(crate) mod guard;
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -18,6 +19,7 @@ use crate::host::context::Context;
 use crate::host::store::power_tab;
 use crate::msg;
 use crate::system::{Call, CallError, Input, Output, System};
+use guard::Guard;
 use std::time::Duration;
 
 /// An agent waits 20 seconds for a silent BMC. The one for Redfish would wait for ever.
@@ -27,6 +29,14 @@ const STATUS_LIMIT: Duration = Duration::from_secs(30);
 const SWITCH_LIMIT: Duration = Duration::from_secs(90);
 
 const MAX_PARALLEL_AGENTS: usize = 8;
+
+/// What has come of the orders to switch a host off.
+#[derive(PartialEq)]
+pub(crate) enum Outcome {
+    Off,
+    /// With the reason of each switch that was tried.
+    Unconfirmed(Vec<Message>),
+}
 
 pub(crate) fn read_table(system: &dyn System) -> CommandResult<PowerTable> {
     power_tab::read(system).map_err(|note| Failure::of_note(Exit::Usage, note))
@@ -63,22 +73,25 @@ pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a Way]) -> Vec<WayReading<
     readings
 }
 
-/// Tries the ways of one host in order, until its switches say that it is off. Returns whether they
-/// do, and prints why a way has failed. `check_first` runs before each order, and can refuse it.
+/// Tries the ways of one host in order, until its switches say that it is off. Prints why a way
+/// has failed.
 pub(crate) fn switch_off<'a>(
     context: Context<'_>,
     ways: &[&'a Way],
     mut trusted: TrustedWays<'a>,
-    check_first: &mut dyn FnMut() -> CommandResult<()>,
-) -> CommandResult<bool> {
+    guard: &mut Guard<'_>,
+) -> CommandResult<Outcome> {
     let system = context.system;
+    let mut reasons = Vec::new();
     for (position, way) in ways.iter().enumerate() {
-        check_first().map_err(|failure| match position {
-            0 => failure,
-            _ => after_switching(failure, &way.host),
-        })?;
+        guard
+            .allow_order(&way.host)
+            .map_err(|failure| match position {
+                0 => failure,
+                _ => after_switching(failure, &way.host),
+            })?;
         if context.should_stop() {
-            return Ok(false);
+            break;
         }
         context.out(msg!("Switching {} off: {}", way.host, way.to_string()));
         system.log(&format!("switching {} off: {way}", way.host));
@@ -89,7 +102,7 @@ pub(crate) fn switch_off<'a>(
         if trusted.prove_off(&readings) {
             context.out(msg!("{} is off.", way.host));
             system.log(&format!("{} is off", way.host));
-            return Ok(true);
+            return Ok(Outcome::Off);
         }
         for ((switch, power), complaint) in readings[position].switches().zip(complaints) {
             let why = match power {
@@ -97,11 +110,13 @@ pub(crate) fn switch_off<'a>(
                 Power::On => complaint.unwrap_or_else(|| msg!("it is still on")),
                 Power::Unknown(why) => complaint.unwrap_or_else(|| why.clone()),
             };
-            system.log(&format!("{switch}: {}", why.english()));
-            context.err(msg!("{}: {}", switch.to_string(), why));
+            let reason = msg!("{}: {}", switch.to_string(), why);
+            system.log(&reason.english());
+            context.err(reason.clone());
+            reasons.push(reason);
         }
     }
-    Ok(false)
+    Ok(Outcome::Unconfirmed(reasons))
 }
 
 /// Corrects a failure that would promise that nothing has changed.

@@ -7,10 +7,13 @@
 //!
 //! * [`status`] reads `crm_mon`, and [`attributes`] what the hosts have noted about each other.
 //! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
+//! * [`lead`] says how long a fence waits, and [`failed_fence`] why the last one has failed.
 //! * [`unattended`] has the rules for a failover without a person.
 
 pub(crate) mod attributes;
 pub(crate) mod config;
+pub mod failed_fence;
+pub(crate) mod lead;
 pub(crate) mod plan;
 pub mod status;
 pub mod unattended;

@@ -78,6 +78,7 @@ pub(crate) enum Power {
 }
 
 /// A way, and the answer of each of its switches.
+#[derive(Clone)]
 pub(crate) struct WayReading<'a> {
     pub way: &'a Way,
     pub answers: Vec<Power>,
@@ -180,6 +181,21 @@ impl WayReading<'_> {
 
     pub(crate) fn switches(&self) -> impl Iterator<Item = (&Switch, &Power)> {
         self.way.switches.iter().zip(&self.answers)
+    }
+
+    /// Each switch that has not answered, with the reason.
+    pub(crate) fn complaints(&self) -> Vec<Message> {
+        let mut complaints = Vec::new();
+        for (switch, power) in self.switches() {
+            if let Power::Unknown(why) = power {
+                complaints.push(msg!("{}: {}", switch.to_string(), why));
+            }
+        }
+        complaints
+    }
+
+    pub(crate) fn has_answered(&self) -> bool {
+        self.complaints().is_empty()
     }
 
     pub(crate) fn is_off(&self) -> bool {

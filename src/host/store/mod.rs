@@ -14,6 +14,7 @@ pub(crate) mod dead_hosts;
 pub(crate) mod domu_lists;
 pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
+pub(crate) mod failed_fences;
 pub(crate) mod fences;
 pub(crate) mod history;
 pub(crate) mod last_migration;

@@ -7,7 +7,9 @@ use crate::Lab;
 use crate::programs::{Ctx, Printed};
 use std::collections::BTreeMap;
 
-const OPTIONS: [&str; 6] = ["action", "ip", "lanplus", "password", "plug", "username"];
+const OPTIONS: [&str; 7] = [
+    "action", "ip", "lanplus", "password", "plug", "privlvl", "username",
+];
 const PDUS: [&str; 2] = ["pdu-a", "pdu-b"];
 
 /// Gives every host a power-tab.txt with the BMCs of all.

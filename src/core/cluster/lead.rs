@@ -1,0 +1,145 @@
+//! How long a host waits before it fences another.
+//!
+//! When a pair without a qdevice splits, each host is told to switch the other off. They cannot talk
+//! then, so each takes its turn from its place in corosync.conf and from its own disks:
+//!
+//! | Its data | First host | Second host |
+//! | --- | --- | --- |
+//! | current | turn 0 | turn 1 |
+//! | doubtful | turn 2 | turn 3 |
+//! | old | never | never |
+//!
+//! Whatever they find, they never have the same turn. Version 0.5.0 always takes the first row.
+
+use crate::core::cluster::attributes::NodeAttributes;
+use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::exit::{Exit, Failure};
+use crate::core::names::HostName;
+use crate::msg;
+use std::time::Duration;
+
+/// Enough for a switch that takes several seconds.
+const TURN: Duration = Duration::from_secs(15);
+
+/// After a failure, the attempts of the two hosts no longer begin together.
+const TURN_AFTER_FAILURE: Duration = Duration::from_secs(60);
+
+/// If a switch answers again, the cluster's network may be back too. Corosync then needs about ten
+/// seconds. This also lets turn 1 pass, in case the other host has had no failure.
+const TIME_TO_MERGE: Duration = Duration::from_secs(30);
+
+/// Version 0.5.0 waits this much longer for a silent switch, which must not use up its lead.
+const LAG_OF_OLDER_AGENT: Duration = Duration::from_secs(10);
+
+/// What a host of a pair could go on with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OwnData {
+    Current,
+    /// Only some of its disks are current, or it cannot tell. If the other host is dead, the domUs
+    /// on those still need the fence.
+    Doubtful,
+    Old,
+}
+
+impl OwnData {
+    pub(crate) fn judge(
+        us: &HostName,
+        resources: &[ResourceConfig],
+        replicas: &[Replica],
+        notes: &NodeAttributes,
+    ) -> OwnData {
+        let (mut has_current, mut has_old) = (false, false);
+        for ResourceConfig { resource, .. } in resources {
+            let is_noted_old = notes.why_old(us, resource).is_some();
+            match replicas
+                .iter()
+                .find(|it| it.resource == *resource && it.is_up())
+            {
+                Some(replica) if !replica.is_up_to_date() => has_old = true,
+                // The data of a Primary has been chosen since the note was written.
+                Some(replica) if replica.role == Role::Primary || !is_noted_old => {
+                    has_current = true
+                }
+                // Without a note, a resource that is down is not in use on the other host either.
+                _ => has_old |= is_noted_old,
+            }
+        }
+        match (has_current, has_old) {
+            (true, false) => OwnData::Current,
+            (false, true) => OwnData::Old,
+            _ => OwnData::Doubtful,
+        }
+    }
+
+    pub(crate) fn check_may_win_against(self, other: &HostName) -> Result<(), Failure> {
+        if self != OwnData::Old {
+            return Ok(());
+        }
+        let text = msg!(
+            "{} may have the only current data, so it is not switched off.",
+            other
+        );
+        Err(Failure::new(Exit::Refused, text))
+    }
+
+    pub(crate) fn turn(self, is_first_host: bool) -> u32 {
+        let first_turn = if self == OwnData::Current { 0 } else { 2 };
+        first_turn + u32::from(!is_first_host)
+    }
+}
+
+/// One attempt to fence a host.
+pub(crate) struct Attempt {
+    /// 0 where only one side can have a quorum.
+    pub turn: u32,
+    pub follows_failure: bool,
+    pub has_silent_switch: bool,
+}
+
+impl Attempt {
+    /// The time from the answers of the switches to the order.
+    pub(crate) fn wait(&self) -> Duration {
+        if self.follows_failure {
+            TIME_TO_MERGE + TURN_AFTER_FAILURE * self.turn
+        } else if self.has_silent_switch && self.turn > 0 {
+            LAG_OF_OLDER_AGENT + TURN * self.turn
+        } else {
+            TURN * self.turn
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::OwnData::{Current, Doubtful};
+    use super::*;
+
+    fn seconds(data: OwnData, is_first_host: bool, follows_failure: bool) -> u64 {
+        let attempt = Attempt {
+            turn: data.turn(is_first_host),
+            follows_failure,
+            has_silent_switch: false,
+        };
+        attempt.wait().as_secs()
+    }
+
+    #[test]
+    fn current_data_has_the_turns_of_0_5_0() {
+        assert_eq!(seconds(Current, true, false), 0);
+        assert_eq!(seconds(Current, false, false), 15);
+    }
+
+    #[test]
+    fn the_better_data_leads_and_else_the_first_host() {
+        for follows_failure in [false, true] {
+            let order = [
+                (Current, true),
+                (Current, false),
+                (Doubtful, true),
+                (Doubtful, false),
+            ];
+            let waits = order.map(|(data, is_first)| seconds(data, is_first, follows_failure));
+            assert!(waits.is_sorted_by(|a, b| a + 15 <= *b), "{waits:?}");
+        }
+    }
+}
