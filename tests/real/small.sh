@@ -44,6 +44,13 @@ writes_on() { # host
 	say "$domu writes on dom0-$1"
 }
 
+# It was started on these Dom0s, in this order, and no more often.
+came_up_on() { # host…
+	local hosts
+	hosts=$(sed -n "s/ $domu up .*//p" "$JOURNAL" | xargs)
+	[ "$hosts" = "$*" ] || fail "$domu came up on: $hosts; expected: $*"
+}
+
 ran_once() {
 	local why
 	why=$(ledger "$domu" once) || fail "$domu: $why"

@@ -24,7 +24,7 @@ root_ssh_from() { # host
 # The lines that setup has just printed go into every resource.
 takes_the_printed_handlers() {
 	local host lines
-	lines=$(sed -n '/^  disk { fencing/,$p' <<<"$out")
+	lines=$(sed -n '/^  disk { fencing/,/^  }/p' <<<"$out")
 	[ -n "$lines" ] || fail "setup has printed nothing for drbd.conf"
 	for host in $REAL_HOSTS; do dom0 "$host" 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { $lines }"; done
 	everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && sync'
@@ -32,7 +32,7 @@ takes_the_printed_handlers() {
 
 # The cluster has also heard from each Dom0 that its handlers are in force.
 cluster_is_ready() { # host
-	until_on "$1" "[ \$(cibadmin --query --scope nodes | grep -c 'value=.(none)') = $(wc -w <<<"$REAL_HOSTS") ] || ! sleep 5" ||
+	until_on "$1" "[ \$(cibadmin --query --scope nodes | grep -c 'xen-drbd-unprotected.*value=.(none)') = $(wc -w <<<"$REAL_HOSTS") ] || ! sleep 5" ||
 		fail "the Dom0s do not tell the cluster of their handlers"
 	until_on "$1" "xen-migrate status --fleet 2>&1 | grep -q '^Cluster: \(ready\|running\)'" || { on "$1" 'xen-migrate status --fleet'; fail "the cluster is not ready"; }
 	on "$1" 'xen-migrate status --fleet'
@@ -40,16 +40,26 @@ cluster_is_ready() { # host
 
 # Each Dom0 gets a BMC that owns its QEMU, and all get the table.
 bmcs_up() {
-	local host port table=
-	bmc_pids=()
+	local host table=
+	declare -gA bmc_pids=() bmc_ports=()
 	trap 'kill "${bmc_pids[@]}"' EXIT
 	for host in $REAL_HOSTS; do
-		port=$((20000 + RANDOM % 12000))
-		"$here/bmc" "$host" "$port" >>"${log%.log}.bmc-$host" 2>&1 9>&- &
-		bmc_pids+=($!)
-		table+="dom0-$host fence_ipmilan ip=10.0.2.2 ipport=$port lanplus=1 cipher=3 username=fence password=lab-only"$'\n'
+		bmc_ports[$host]=$((20000 + RANDOM % 12000))
+		bmc_up "$host"
+		table+="dom0-$host fence_ipmilan ip=10.0.2.2 ipport=${bmc_ports[$host]} lanplus=1 cipher=3 username=fence password=lab-only"$'\n'
 	done
 	for host in $REAL_HOSTS; do dom0 "$host" 'install -m 600 /dev/stdin /etc/xen/power-tab.txt' <<<"$table"; done
+}
+
+bmc_up() { # host
+	"$here/bmc" "$1" "${bmc_ports[$1]}" >>"${log%.log}.bmc-$1" 2>&1 9>&- &
+	bmc_pids[$1]=$!
+}
+
+bmc_down() { # host
+	kill -KILL "${bmc_pids[$1]}"
+	wait "${bmc_pids[$1]}" 2>/dev/null
+	unset "bmc_pids[$1]"
 }
 
 # It keeps its power, and does nothing more.
@@ -59,6 +69,7 @@ hangs() { # host
 	say "(dom0-$1 hangs)"
 }
 
+is_hung() { grep -q '^State:.T' "/proc/$(cat "$RUN/$1.pid")/status"; } # host
 is_off() { ! alive "$1"; } # host
 
 # Saves the time at which the next domain is created there.
@@ -70,14 +81,34 @@ domain_is_created() { # host
 	until_on "$1" '[ -s /root/created ]' || { tells_of_the_cluster "$1"; fail "nothing starts on dom0-$1"; }
 }
 
+# In the log of Pacemaker 2 it ends with "(complete)", and in that of 3 with "(Done)".
+FENCE_IS_COMPLETE='Operation .* targeting .*: OK ('
 # The time of the last completed fence, by the clock of that Dom0.
-LAST_FENCE="journalctl -q -o short-unix -t pacemaker-fenced | grep 'targeting.*OK (complete)' | tail -n 1 | cut -d' ' -f1"
+LAST_FENCE="journalctl -q -o short-unix -t pacemaker-fenced | grep '$FENCE_IS_COMPLETE' | tail -n 1 | cut -d' ' -f1"
 
 # Seconds from a time on that Dom0 to the creation.
 created_after() { # host command-that-prints-the-time
-	dom0 "$1" "echo \$(cat /root/created) \$($2)" </dev/null | awk '{ printf "%.1f", $1 - $2 }'
+	dom0 "$1" "echo \$(cat /root/created) \$($2)" </dev/null | awk '{ if (NF == 2) printf "%.1f", $1 - $2; else printf "unknown" }'
 }
 
 tells_of_the_cluster() { # host
 	on "$1" "journalctl -q -o short-precise --no-pager | grep -E 'xen-drbd\\[|xen-migrate\\[|pacemaker-fenced|processor failed|sbd\\[' | cut -c8-200 | tail -n 40"
+}
+
+# Xen, DRBD and Pacemaker on each Dom0 that can answer, and what they have logged since the last call. All of the system log goes into a file.
+shows_the_cluster() {
+	local host hosts='' story=${log%.log}
+	local state='xl list; drbdsetup status --verbose; drbdsetup events2 --now --statistics all; drbdadm get-gi all
+		timeout 30 crm_mon -1 --exclude=all --include=dc,nodes,attributes,failures,fencing
+		grep -s "" /run/xen-migrate/fences.json /var/lib/xen-migrate/dead-hosts.json; true'
+	for host in $(living); do is_hung "$host" || hosts+=" $host"; done
+	[ ! -e "$JOURNAL" ] || cp "$JOURNAL" "$story.journal"
+	[ -n "$hosts" ] || return 0
+	REAL_LIMIT=120 together "$hosts" 0 "$state"
+	told_together "$hosts" '(its state)'
+	REAL_LIMIT=120 together "$hosts" 0 'journalctl -q --no-pager -o short-precise --cursor-file=/run/story.cursor'
+	for host in $hosts; do
+		outs[$host]=$(tee -a "$story.syslog-$host" <<<"${outs[$host]}" | grep -E 'drbd|xen-migrate|migrate2|pacemaker-fenced|processor failed' | cut -c8-260 | tail -n 80)
+	done
+	told_together "$hosts" '(its log)'
 }

@@ -1,6 +1,6 @@
 # PostgreSQL's home hangs, and later its standby dies. fence_ipmilan switches each off, nobody types anything, and no row is lost
+# Needs: BMCs
 # shellcheck shell=bash disable=SC2154
-export REAL_BMCS=yes
 database_disks
 from_the_package
 root_ssh_from b

@@ -1,9 +1,6 @@
-# One of three Dom0s loses its power, and the watchdog is the only fence. The failover is as quick as a typed one
+# One of three Dom0s loses its power, and the watchdog is the only fence. The failover is timed beside a typed one
 # Needs: three Dom0s, DRBD 8.4, systemd
 # shellcheck shell=bash disable=SC2154
-# The ratio is for a person to judge, like all times here.
-LIMIT=1.25
-
 spends_the_pair
 from_the_package
 root_ssh_from b
@@ -40,11 +37,10 @@ on b 'crm_resource -r xen-drbd-hosts-clone --meta -p maintenance -v true'
 gives 0
 awaits_a_domain b
 power_fails a
-on b "journalctl -q -f -t pacemaker-fenced -n 0 | { grep -m1 'targeting.*OK (complete)'; pkill -x journalctl; }
+on b "journalctl -q -f -t pacemaker-fenced -n 0 | { grep -m1 '$FENCE_IS_COMPLETE'; pkill -x journalctl; }
 	date +%s.%N >/root/typed; xen-migrate failover ALL --host dom0-a --fleet --reason fenced --yes"
 gives 0 '2 of 2 domUs of dom0-a were started.'
 on b "journalctl -q -t xen-migrate | grep -c 'was fenced: starting its domUs'"
 [ "${out##*$'\n'}" = 1 ] || fail "the cluster has run a failover beside the typed one"
 typed=$(created_after b 'cat /root/typed')
-say "from the fence to the domain: $unattended s unattended, $typed s typed; $(awk -v ours="$unattended" -v typed="$typed" -v limit=$LIMIT 'BEGIN {
-	printf "ratio %.2f, at most %s: %s", ours / typed, limit, ours <= limit * typed ? "met" : "MISSED" }')"
+say "from the fence to the domain: $unattended s unattended, $typed s typed"
