@@ -9,7 +9,7 @@ use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 
 /// The sentence of each `msg!`, after the name of its file.
-fn sentences() -> Vec<(String, String)> {
+pub(crate) fn sentences() -> Vec<(String, String)> {
     let mut found = Vec::new();
     for (file, text) in sources() {
         if file.contains("test") {

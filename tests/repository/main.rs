@@ -6,3 +6,4 @@ mod architecture;
 mod docs;
 mod french;
 mod package;
+mod scenarios;

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 const OPTIONS: [&str; 7] = [
     "action", "ip", "lanplus", "password", "plug", "privlvl", "username",
 ];
+pub const PASSWORD: &str = "lab-only";
 const PDUS: [&str; 2] = ["pdu-a", "pdu-b"];
 
 /// Gives every host a power-tab.txt with the BMCs of all.
@@ -17,7 +18,7 @@ pub fn write_power_tables(lab: &Lab) {
     lab.with(|fleet| {
         let names = fleet.hosts.keys();
         let table: String = names
-            .map(|host| format!("{host} fence_ipmilan ip={host}-bmc password=lab-only\n"))
+            .map(|host| format!("{host} fence_ipmilan ip={host}-bmc password={PASSWORD}\n"))
             .collect();
         for host in fleet.hosts.values_mut() {
             let _ = host
@@ -59,7 +60,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Printed {
         ctx.lab.pass(20_000);
         return Printed::fail(1, "Connection timed out\n");
     }
-    if option("password") != "lab-only" {
+    if option("password") != PASSWORD {
         return Printed::fail(
             1,
             "Failed: Unable to obtain correct plug status or plug is not available\n",

@@ -15,14 +15,16 @@ const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 /// `lost` is not fenced yet, `unfenceable` has a fence that failed, `left` has stopped Pacemaker,
-/// and `rejoined` is online with a fence still in the history.
-const NODE_STATES: [&str; 6] = [
+/// and `rejoined` is online with a fence still in the history. `unseen` has not been up since the
+/// others have started, which leaves a pair without a quorum.
+const NODE_STATES: [&str; 7] = [
     "online",
     "lost",
     "unfenceable",
     "fenced",
     "left",
     "rejoined",
+    "unseen",
 ];
 
 /// Installs the packages on all hosts, and a power table with their BMCs.
@@ -82,7 +84,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         lines.map(|line| format!("{line}\n")).collect()
     };
     let is_stopped = lab.file(host, VIEW).is_none()
-        && state_of(host).is_none_or(|it| it == "left" || it == "fenced");
+        && state_of(host).is_none_or(|it| matches!(it.as_str(), "left" | "fenced" | "unseen"));
     match (name, args) {
         ("systemctl", ["start", .., "pacemaker"]) => {
             let was_fenced = state_of(host).is_some_and(|state| state == "fenced");
@@ -154,7 +156,8 @@ fn view(lab: &Lab, host: &str) -> String {
         };
         history += &format!(r#"<fence_event action="off" target="{node}" status="{status}"/>"#);
     }
-    let has_quorum = states.len() == 2 || votes * 2 > states.len();
+    let have_met = states.values().all(|state| state != "unseen");
+    let has_quorum = (states.len() == 2 && have_met) || votes * 2 > states.len();
     format!(
         r#"<pacemaker-result><summary><current_dc with_quorum="{has_quorum}"/><cluster_options stonith-enabled="true"/></summary>
 <nodes>{nodes}</nodes><resources>{resources}</resources><fence_history>{history}</fence_history></pacemaker-result>
