@@ -163,6 +163,7 @@ pub mod names;
 pub(crate) mod needs;
 pub mod network;
 pub mod notes;
+pub(crate) mod packing;
 pub mod pause;
 pub mod placement;
 pub mod plain_text;

@@ -6,7 +6,6 @@
 //! each domU is either a [`PlannedMigration`] or a [`BlockedDomu`].
 //!
 //! * [`planner`]: what the snapshots of the hosts mean for the plan.
-//! * [`placement`]: to which host each domU migrates, by the free memory of the hosts.
 //! * [`queue`]: in which order, and how many at a time.
 //! * [`deadline`]: which migrations will not end in time.
 //! * [`obstacle`]: which objections may end by themselves, so that a shutdown waits for that.
@@ -17,18 +16,17 @@
 
 pub(crate) mod deadline;
 pub(crate) mod obstacle;
-pub(crate) mod placement;
 pub(crate) mod planner;
 pub mod queue;
 
 use crate::core::action::Step;
 use crate::core::advice::Advice;
-use crate::core::batch::placement::{MemoryDemand, MemoryOnHost};
 use crate::core::batch::queue::Queues;
 use crate::core::check::Check;
 use crate::core::message::Message;
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
+use crate::core::packing::{self, MemoryDemand, MemoryOnHost, UNLIMITED_MIB};
 use crate::msg;
 
 /// A domU that is to migrate.
@@ -132,23 +130,19 @@ impl PlacementRequest {
         possible
     }
 
-    /// What the domU needs on each possible host. If it cannot arrive anywhere in time it comes
-    /// last, so that it does not take the memory of one that can.
+    /// What the domU needs on each possible host.
     fn memory_demand(&self) -> MemoryDemand {
-        let mut options = Vec::new();
-        let mut is_late_everywhere = true;
-        for index in self.usable_options() {
-            let option = &self.target_options[index];
-            is_late_everywhere &= option.drawbacks.is_too_slow;
-            options.push(MemoryOnHost {
-                host_index: option.target_index,
-                size: option.needed_mib,
-            });
-        }
-        MemoryDemand {
-            has_low_priority: self.has_low_priority || is_late_everywhere,
-            options,
-        }
+        let on_host = |index: usize| MemoryOnHost {
+            host_index: self.target_options[index].target_index,
+            size: self.target_options[index].needed_mib,
+        };
+        self.usable_options().into_iter().map(on_host).collect()
+    }
+
+    /// One that cannot arrive anywhere in time must not take the memory of one that can.
+    fn comes_last(&self) -> bool {
+        let is_late = |index: usize| self.target_options[index].drawbacks.is_too_slow;
+        self.has_low_priority || self.usable_options().into_iter().all(is_late)
     }
 }
 
@@ -230,26 +224,24 @@ impl BatchPlan {
     }
 }
 
-/// The free memory that is assumed where it is ignored or unknown. It is enough for all domUs, and
-/// so far below `u64::MAX` that adding to it does not overflow.
-const UNLIMITED_MIB: u64 = u64::MAX / 2;
-
 /// For each request, the index in its `target_options` of the host that the domU migrates to.
 /// `None`: no host without an objection has enough memory for it.
 fn choose_options(requests: &[PlacementRequest], targets: &[Target]) -> Vec<Option<usize>> {
-    let demands: Vec<MemoryDemand> = requests
-        .iter()
-        .map(PlacementRequest::memory_demand)
-        .collect();
+    let mut ordered = Vec::from_iter(requests.iter().enumerate());
+    ordered.sort_by_cached_key(|(_, request)| {
+        let difficulty = packing::hardest_first(&request.memory_demand());
+        (request.comes_last(), difficulty)
+    });
+    let demands = Vec::from_iter(ordered.iter().map(|(_, request)| request.memory_demand()));
     let free: Vec<u64> = targets
         .iter()
         .map(|target| target.free_mib.unwrap_or(UNLIMITED_MIB))
         .collect();
     // `assign` sees only the usable options of each domU, and returns a position among those.
-    let positions = placement::assign(&demands, &free);
-    let mut chosen = Vec::new();
-    for (request, position) in requests.iter().zip(positions) {
-        chosen.push(position.map(|position| request.usable_options()[position]));
+    let positions = packing::assign(&demands, &free);
+    let mut chosen = vec![None; requests.len()];
+    for ((index, request), position) in ordered.into_iter().zip(positions) {
+        chosen[index] = position.map(|position| request.usable_options()[position]);
     }
     chosen
 }

@@ -1,16 +1,11 @@
 //! Fits domUs into the free memory of the hosts that could start them.
 //!
-//! The domUs are taken in their start order. Each goes to the first of its hosts that has room. If
-//! none has, the earlier ones are rearranged, and it is left out only if that does not help either.
-//! So no domU is left down while all earlier ones and it could run.
+//! They get it in their start order, so none is left down while all earlier ones and it could run.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::core::names::{DomuName, HostName};
-
-/// How many placements are tried to make room for one domU. Bin packing can take for ever.
-const MAX_SEARCH_STEPS: u32 = 20_000;
+use crate::core::packing::{self, MemoryOnHost, UNLIMITED_MIB};
 
 /// A domU that needs a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,36 +29,26 @@ pub(crate) struct RoomPlan {
 /// The MiB that each host can give. One that is missing has not told, and is taken to have room.
 pub(crate) type FreeMemory = BTreeMap<HostName, u64>;
 
-/// A request, and the index of the host that it has got.
-type Placed<'a> = (&'a RoomRequest, usize);
-
 impl RoomPlan {
     pub(crate) fn new(mut requests: Vec<RoomRequest>, free: &FreeMemory) -> RoomPlan {
         requests.sort_by(|one, other| (&one.order, &one.domu).cmp(&(&other.order, &other.domu)));
-        let mut placed: Vec<Placed<'_>> = Vec::new();
-        let mut left_free = free.clone();
-        let mut without_room = Vec::new();
-        for request in &requests {
-            if let Some(choice) =
-                (0..request.hosts.len()).find(|choice| take(&mut left_free, request, *choice))
-            {
-                placed.push((request, choice));
-            } else if let Some(rearranged) = rearrange(&placed, request, free) {
-                (placed, left_free) = rearranged;
-            } else {
-                without_room.push(request.clone());
-            }
-        }
-
-        placed.sort_by_key(|(request, _)| (&request.order, &request.domu));
-        let start = |(request, choice): &Placed<'_>| {
-            (request.domu.clone(), request.hosts[*choice].0.clone())
+        let choices = choose_hosts(&requests, free);
+        let mut plan = RoomPlan {
+            left_free: free.clone(),
+            ..RoomPlan::default()
         };
-        RoomPlan {
-            starts: placed.iter().map(start).collect(),
-            without_room,
-            left_free,
+        for (request, choice) in requests.into_iter().zip(choices) {
+            let Some(choice) = choice else {
+                plan.without_room.push(request);
+                continue;
+            };
+            let (host, needed) = &request.hosts[choice];
+            if let Some(left) = plan.left_free.get_mut(host) {
+                *left -= needed;
+            }
+            plan.starts.push((request.domu, host.clone()));
         }
+        plan
     }
 
     pub(crate) fn host_of(&self, domu: &DomuName) -> Option<&HostName> {
@@ -81,57 +66,26 @@ impl RoomPlan {
     }
 }
 
-/// Takes the domU's memory from one of its hosts, if that has enough.
-fn take(free: &mut FreeMemory, request: &RoomRequest, choice: usize) -> bool {
-    let (host, needed) = &request.hosts[choice];
-    match free.get_mut(host) {
-        Some(left) if *left < *needed => false,
-        Some(left) => {
-            *left -= needed;
-            true
+/// For each request, the index in its `hosts` of the one that has room for it.
+fn choose_hosts(requests: &[RoomRequest], free: &FreeMemory) -> Vec<Option<usize>> {
+    let mut indices = BTreeMap::new();
+    let mut free_by_index = Vec::new();
+    let mut demands = Vec::new();
+    for request in requests {
+        let mut demand = Vec::new();
+        for (host, size) in &request.hosts {
+            let host_index = *indices.entry(host).or_insert_with(|| {
+                free_by_index.push(free.get(host).copied().unwrap_or(UNLIMITED_MIB));
+                free_by_index.len() - 1
+            });
+            demand.push(MemoryOnHost {
+                host_index,
+                size: *size,
+            });
         }
-        None => true,
+        demands.push(demand);
     }
-}
-
-fn give_back(free: &mut FreeMemory, request: &RoomRequest, choice: usize) {
-    let (host, needed) = &request.hosts[choice];
-    if let Some(left) = free.get_mut(host) {
-        *left += needed;
-    }
-}
-
-/// Searches for hosts for all that are placed and one more, and returns them with what is left.
-fn rearrange<'a>(
-    placed: &[Placed<'a>],
-    more: &'a RoomRequest,
-    free: &FreeMemory,
-) -> Option<(Vec<Placed<'a>>, FreeMemory)> {
-    let mut requests: Vec<&RoomRequest> = placed.iter().map(|(request, _)| *request).collect();
-    requests.push(more);
-    // A dead end shows soonest if those with the least choice and the most memory come first.
-    requests.sort_by_key(|request| (request.hosts.len(), Reverse(request.hosts[0].1)));
-
-    let mut free = free.clone();
-    let mut chosen: Vec<Placed<'_>> = Vec::new();
-    let mut first_choice = 0;
-    for _ in 0..MAX_SEARCH_STEPS {
-        let Some(request) = requests.get(chosen.len()) else {
-            return Some((chosen, free));
-        };
-        match (first_choice..request.hosts.len()).find(|choice| take(&mut free, request, *choice)) {
-            Some(choice) => {
-                chosen.push((request, choice));
-                first_choice = 0;
-            }
-            None => {
-                let (previous, choice) = chosen.pop()?;
-                give_back(&mut free, previous, choice);
-                first_choice = choice + 1;
-            }
-        }
-    }
-    None
+    packing::assign(&demands, &free_by_index)
 }
 
 #[cfg(test)]
