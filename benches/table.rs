@@ -6,7 +6,7 @@ use std::time::Instant;
 pub const ROUNDS: usize = 5;
 
 /// A limit for the ratio of our value to the other one.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub enum Limit {
     AtMost(f64),
     AtLeast(f64),
@@ -14,7 +14,23 @@ pub enum Limit {
     Longer(f64),
     /// At most this ratio, plus so many seconds.
     AtMostPlus(f64, f64),
+    /// At most this many seconds, whatever the other value is.
+    Seconds(f64),
+    /// The goal is shown beside the limit, and may be missed.
+    WithGoal {
+        limit: Box<Limit>,
+        goal: Box<Limit>,
+    },
     None,
+}
+
+impl Limit {
+    pub fn with_goal(self, goal: Limit) -> Limit {
+        Limit::WithGoal {
+            limit: Box::new(self),
+            goal: Box::new(goal),
+        }
+    }
 }
 
 /// One comparison. Both values have the same unit.
@@ -34,12 +50,38 @@ impl Row {
     }
 
     pub fn is_kept(&self) -> bool {
-        match self.limit {
+        self.meets(&self.limit)
+    }
+
+    fn meets(&self, limit: &Limit) -> bool {
+        match *limit {
             Limit::AtMost(most) => self.ratio() <= most,
             Limit::AtLeast(least) => self.ratio() >= least,
             Limit::Longer(seconds) => self.ours - self.other <= seconds,
             Limit::AtMostPlus(most, seconds) => self.ours <= most * self.other + seconds,
+            Limit::Seconds(most) => self.ours <= most,
+            Limit::WithGoal { ref limit, .. } => self.meets(limit),
             Limit::None => true,
+        }
+    }
+
+    /// The limit in words, with `met` or `missed` behind it.
+    fn verdict(&self, limit: &Limit, met: &str, missed: &str) -> String {
+        let result = if self.meets(limit) { met } else { missed };
+        match limit {
+            Limit::AtMost(most) => format!("{most} at most: {result}"),
+            Limit::AtLeast(least) => format!("{least} at least: {result}"),
+            Limit::Longer(seconds) => format!("{seconds} s longer: {result}"),
+            Limit::AtMostPlus(most, seconds) => {
+                format!("{most} at most, + {seconds:.1} s: {result}")
+            }
+            Limit::Seconds(most) => format!("{most} s at most: {result}"),
+            Limit::WithGoal { limit, goal } => format!(
+                "{}; goal {}",
+                self.verdict(limit, met, missed),
+                self.verdict(goal, "reached", "not reached")
+            ),
+            Limit::None => String::new(),
         }
     }
 }
@@ -53,16 +95,10 @@ pub fn head() {
 
 pub fn print(rows: &[Row]) {
     for row in rows {
-        let kept = if row.is_kept() { "kept" } else { "NOT KEPT" };
-        let limit = match row.limit {
-            Limit::AtMost(most) => format!("{most} at most: {kept}"),
-            Limit::AtLeast(least) => format!("{least} at least: {kept}"),
-            Limit::Longer(seconds) => format!("{seconds} s longer: {kept}"),
-            Limit::AtMostPlus(most, seconds) => format!("{most} at most, + {seconds} s: {kept}"),
-            Limit::None => String::new(),
-        };
+        let limit = row.verdict(&row.limit, "kept", "NOT KEPT");
         let value = |value: f64| match value {
             0.0..10.0 => format!("{value:.2} {}", row.unit),
+            10.0..100.0 => format!("{value:.1} {}", row.unit),
             _ => format!("{value:.0} {}", row.unit),
         };
         println!(

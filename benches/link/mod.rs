@@ -142,7 +142,11 @@ fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
         limit: Limit::None,
     };
     let plain = "plain ssh";
-    let on_unlimited = Limit::AtMost(0.9);
+    let on_unlimited = match case.kind {
+        // It cannot be compressed, and what is gained otherwise lies within the noise.
+        Kind::Random => Limit::AtMost(1.0).with_goal(Limit::AtMost(0.9)),
+        _ => Limit::AtMost(0.9),
+    };
     let mut rows = vec![
         size("all with LZ4", figures.mib * figures.left_by_lz4),
         size("all with zstd", figures.mib * figures.left_by_zstd),

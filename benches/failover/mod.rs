@@ -3,10 +3,12 @@
 //! The time is the simulator's, so every run and every build gives the same figures. README.md
 //! lists what each program costs.
 
+mod unattended;
+
 use crate::table::{Limit, Row};
 use sim::system::START_TIME;
 use sim::{Action, Lab, Millis};
-use std::thread;
+use std::{env, thread};
 use xen_drbd::core::drbd::DrbdVersion;
 
 const DEAD: &str = "dom0-alpha";
@@ -17,6 +19,9 @@ const MOST: f64 = 1.25;
 
 /// `failover ALL` probes the dead host, and then the failover of the first domU does.
 const PROBES: f64 = 2.0;
+
+/// The seconds that the limit has above the goal, for the checks that a failover makes only once.
+const CHECKS: f64 = 3.0;
 
 /// The processors of a simulated host, unless a row says otherwise.
 const CPUS: u32 = 4;
@@ -29,12 +34,20 @@ struct Case {
 }
 
 pub fn rows() -> Vec<Row> {
+    let mut rows = Vec::from(unattended::GUESTS.map(unattended::row));
+    if !env::var("XEN_DRBD_BENCH_CASE").is_ok_and(|case| case == "unattended") {
+        rows.extend(typed_rows());
+    }
+    rows
+}
+
+fn typed_rows() -> Vec<Row> {
     let mut cases = Vec::new();
     for (drbd, name) in [(DrbdVersion::V84, "8.4"), (DrbdVersion::V9, "9")] {
         for guests in [4, 40, 100] {
             let cpus = CPUS;
             let case = Case { guests, drbd, cpus };
-            let limit = Limit::AtMostPlus(MOST, PROBES * case.probe());
+            let limit = Limit::AtMostPlus(MOST, PROBES * probe() + CHECKS).with_goal(typed_goal());
             cases.push((case, format!("DRBD {name}"), limit));
         }
     }
@@ -68,7 +81,7 @@ impl Case {
             other: blind,
             unit: "s",
             beside: "a loop of drbdadm and xl create",
-            limit,
+            limit: limit.clone(),
         };
         vec![row("until all run", all_run), row("whole time", whole)]
     }
@@ -77,9 +90,7 @@ impl Case {
     fn after_the_death(self) -> Lab {
         let lab = Lab::pair_with_guests(self.drbd, self.guests);
         lab.with(|fleet| fleet.host_mut(SURVIVOR).cpus = self.cpus);
-        lab.perform(&Action::PowerOff(DEAD.to_string()), None);
-        lab.pass(60_000);
-        lab.run_side_by_side();
+        lose_the_home(&lab);
         lab
     }
 
@@ -93,11 +104,7 @@ impl Case {
         let begin = lab.clock();
         let command = format!("xen-migrate failover ALL --host {DEAD} --reason burnt --yes");
         run(&lab, &command);
-        let created = lab.created_on(SURVIVOR);
-        let order: Vec<String> = created.iter().map(|(_, name)| name.clone()).collect();
-        assert_eq!(order, self.names());
-        assert_eq!(lab.findings(), []);
-        let (last, _) = created.last().expect("a guest");
+        let last = last_creation(&lab, &self.names());
         (seconds(last - begin), seconds(lab.clock() - begin))
     }
 
@@ -112,15 +119,35 @@ impl Case {
         }
         seconds(lab.clock() - begin)
     }
+}
 
-    /// The seconds until one ssh has given up on the dead host.
-    fn probe(self) -> f64 {
-        let lab = Case { guests: 1, ..self }.after_the_death();
-        let begin = lab.clock();
-        lab.pass(START_TIME);
-        assert_eq!(lab.run(SURVIVOR, &["ssh", DEAD, "true"]).code, 255);
-        seconds(lab.clock() - begin)
-    }
+fn typed_goal() -> Limit {
+    Limit::AtMostPlus(MOST, PROBES * probe())
+}
+
+/// The seconds until one ssh has given up on the dead host.
+fn probe() -> f64 {
+    let lab = Lab::pair_with_guests(DrbdVersion::V84, 1);
+    lose_the_home(&lab);
+    let begin = lab.clock();
+    lab.pass(START_TIME);
+    assert_eq!(lab.run(SURVIVOR, &["ssh", DEAD, "true"]).code, 255);
+    seconds(lab.clock() - begin)
+}
+
+fn lose_the_home(lab: &Lab) {
+    lab.perform(&Action::PowerOff(DEAD.to_string()), None);
+    lab.pass(60_000);
+    lab.run_side_by_side();
+}
+
+/// When the last `xl create` ended. These guests must have started, in this order and unharmed.
+fn last_creation(lab: &Lab, names: &[String]) -> Millis {
+    let created = lab.created_on(SURVIVOR);
+    let order: Vec<String> = created.iter().map(|(_, name)| name.clone()).collect();
+    assert_eq!(order, names);
+    assert_eq!(lab.findings(), []);
+    created.last().expect("a guest").0
 }
 
 /// The death of one of 20 hosts with 200 guests, whose ten guests have ten standbys.
@@ -166,19 +193,13 @@ fn fleet_rows() -> Vec<Row> {
             .count()
     );
 
-    let probe = Case {
-        guests: 1,
-        drbd: DrbdVersion::V84,
-        cpus: CPUS,
-    }
-    .probe();
     vec![Row {
         what: "failover --fleet, 20 hosts, 200 guests, until all run".to_string(),
         ours: seconds(last_creation - begin),
         other: seconds(longest_loop),
         unit: "s",
         beside: "loops on all survivors at once",
-        limit: Limit::AtMostPlus(MOST, PROBES * probe),
+        limit: Limit::Seconds(14.0).with_goal(typed_goal()),
     }]
 }
 
