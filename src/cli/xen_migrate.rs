@@ -424,6 +424,17 @@ pub struct SetupArgs {
     /// With --cluster: a host that is lost resets itself (sbd; three hosts or more)
     #[arg(long, requires = "cluster", hide_short_help = true)]
     pub watchdog: bool,
+    /// With --cluster: this third machine gives a pair its deciding vote; implies --watchdog
+    #[arg(long, value_name = "HOST", value_parser = host, requires = "cluster", hide_short_help = true)]
+    pub qdevice: Option<HostName>,
+    /// With --cluster: remove a pair's qdevice and watchdog
+    #[arg(
+        long,
+        requires = "cluster",
+        conflicts_with = "qdevice",
+        hide_short_help = true
+    )]
+    pub no_qdevice: bool,
     /// With ALL: remove that cluster
     #[arg(long, conflicts_with = "cluster", hide_short_help = true)]
     pub no_cluster: bool,

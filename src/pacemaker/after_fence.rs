@@ -228,7 +228,7 @@ pub(crate) fn end_fence_of_caller(system: &dyn System, host: &HostName) -> Optio
     };
     let is_clear = match status.node(host) {
         // With a watchdog, this fence completes by itself, although the host has booted.
-        Some(node) if node.state == NodeState::Unclean => false,
+        Some(node) if node.state == NodeState::Unclean || node.has_pending_fence => false,
         Some(node) if node.was_fenced => end_fence(system, &node.name)
             .inspect_err(|why| system.log(&why.english()))
             .is_ok(),

@@ -4,10 +4,11 @@
 //! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
 //! and in the end by a fence.
 
-use super::{OcfExit, after_fence, old_data, stalled_writes};
+use super::{OcfExit, after_fence, old_data, quorum, stalled_writes};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
+use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
@@ -36,7 +37,11 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
             }
             monitor(context)
         }
-        "stop" => fences::set_watching(system, false),
+        "stop" => {
+            quorum::wait_while_cut_off(system);
+            fences::set_watching(system, false)
+        }
+        HEURISTIC => return quorum::should_survive(system) as i32,
         "monitor" if !fences::is_watching(system) => return OcfExit::NotRunning as i32,
         "monitor" => monitor(context),
         // A fence stops the resource on its host, so this comes at once.
@@ -81,7 +86,9 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     if own_node.was_fenced || attributes.find(&us, FAILED_OVER).is_some() {
         after_fence::end_fence(system, &own_node.name)?;
     }
-    fences::set_joined(system)?;
+    if !own_node.has_pending_fence {
+        fences::set_joined(system)?;
+    }
 
     let unprotected = if drbd.read_errors.is_empty() {
         unprotected_value(&cluster_status::unprotected_resources(system, &drbd))

@@ -18,6 +18,7 @@ pub(crate) mod hosts;
 mod migrate;
 mod monitor;
 mod old_data;
+mod quorum;
 mod stalled_writes;
 mod start;
 mod stop;

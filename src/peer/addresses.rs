@@ -45,7 +45,7 @@ pub(crate) fn source_addresses(
     Ok(unique(sources))
 }
 
-fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, SourceAddressError> {
+pub(crate) fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, SourceAddressError> {
     if let Ok(address) = name.parse() {
         return Ok(vec![address]);
     }

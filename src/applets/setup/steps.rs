@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::key;
 use super::way_back::{authorized_keys_path, plain_key};
 use crate::cli::common::Verbosity;
+use crate::core::cluster::qdevice::Guest;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::{key_line, with_fleet_key};
@@ -78,6 +79,8 @@ pub(super) struct StepReport {
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
     pub cluster: Option<MemberFacts>,
+    pub guests: Vec<Guest>,
+    pub certificate_request: Vec<u8>,
     /// What could not be done.
     pub problems: Vec<Message>,
 }
@@ -118,10 +121,7 @@ fn try_step(
             Ok(())
         }
         SetupStep::Test(hosts) => test(context, hosts, report),
-        SetupStep::Cluster(step) => {
-            report.cluster = cluster::steps::perform(system, &us, step)?;
-            Ok(())
-        }
+        SetupStep::Cluster(step) => cluster::steps::perform(system, &us, step, report),
     }
 }
 

@@ -1,5 +1,7 @@
 //! The configuration of our cluster: corosync.conf, and what Pacemaker gets.
 
+use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SYNC_SECONDS};
+use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
 use crate::core::names::{HostName, has_host};
 use std::net::IpAddr;
 
@@ -8,12 +10,31 @@ pub(crate) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 /// The first line of a corosync.conf that is ours.
 const MARK: &str = "# Written by xen-drbd. Its setup replaces this file, so do not edit it.";
 const WATCHDOG_MARK: &str = "# With --watchdog.";
+const QDEVICE_MARK: &str = "# With --qdevice ";
 
 /// How long a host may be silent before it is fenced. A Dom0 that migrates can be busy for seconds.
 const TOKEN_MILLISECONDS: u32 = 10_000;
 
-/// How long sbd may not feed the watchdog. The others wait twice as long for the reset.
-pub(crate) const WATCHDOG_SECONDS: u32 = 20;
+/// What each host beyond two adds to that. With Corosync's 650, twenty hosts would take 48 seconds
+/// to notice a death.
+const TOKEN_MILLISECONDS_PER_HOST: u32 = 125;
+
+/// How long a host then waits for others to agree. That is 1.2 tokens unless set, but in a pair
+/// nobody is left to agree with (corosync.conf(5)).
+const PAIR_CONSENSUS_MILLISECONDS: u32 = 2000;
+
+/// A link is up again only after several pings. At their usual pace that takes so long that a stall
+/// of eight seconds would split the pair.
+const PAIR_PING_MILLISECONDS: u32 = 500;
+
+pub(crate) const HOSTS_AGENT: &str = "/usr/lib/ocf/resource.d/xen-drbd/hosts";
+
+/// The id and the device of each level. Without levels, every survivor tries a silent switch in
+/// turn, and the time is over before the watchdog's turn.
+pub(crate) const FENCING_LEVELS: [(&str, &str); 2] = [
+    ("xen-drbd-level-power", RESOURCE_IDS[0]),
+    ("xen-drbd-level-watchdog", "watchdog"),
+];
 
 /// The name under which Pacemaker calls this program to fence a host.
 pub(crate) const FENCE_AGENT: &str = "fence_xen_drbd";
@@ -29,6 +50,8 @@ pub(crate) struct ClusterConfig {
     /// In the order of their ids.
     pub members: Vec<Member>,
     pub has_watchdog: bool,
+    /// Only for a pair with a watchdog.
+    pub qdevice: Option<Qdevice>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +84,7 @@ impl ClusterConfig {
         Some(ClusterConfig {
             members,
             has_watchdog: text.lines().any(|line| line == WATCHDOG_MARK),
+            qdevice: parse_qdevice(text),
         })
     }
 
@@ -78,9 +102,21 @@ impl ClusterConfig {
     /// The host of a pair that survives when both could switch each other off.
     pub(crate) fn preferred_survivor(&self) -> Option<&HostName> {
         match &self.members[..] {
-            [first, _] => Some(&first.name),
+            [first, _] if self.qdevice.is_none() => Some(&first.name),
             _ => None,
         }
+    }
+
+    pub(crate) fn name(&self) -> String {
+        match &self.qdevice {
+            Some(qdevice) => format!("xen-drbd-{:08x}", qdevice.pair_id),
+            None => "xen-drbd".to_string(),
+        }
+    }
+
+    /// Each of the two has a quorum alone, but only once it has seen the other.
+    fn is_two_node(&self) -> bool {
+        self.members.len() == 2 && self.qdevice.is_none()
     }
 
     pub(crate) fn corosync_conf(&self) -> String {
@@ -88,27 +124,12 @@ impl ClusterConfig {
         if self.has_watchdog {
             text += &format!("{WATCHDOG_MARK}\n");
         }
-        // With `two_node` each of a pair has a quorum alone, but only once it has seen the other.
-        let two_node = u8::from(self.members.len() == 2);
-        text += &format!(
-            "\
-totem {{
-    version: 2
-    cluster_name: xen-drbd
-    token: {TOKEN_MILLISECONDS}
-    crypto_cipher: aes256
-    crypto_hash: sha256
-}}
-quorum {{
-    provider: corosync_votequorum
-    two_node: {two_node}
-}}
-logging {{
-    to_syslog: yes
-}}
-nodelist {{
-"
-        );
+        if let Some(qdevice) = &self.qdevice {
+            text += &format!("{QDEVICE_MARK}{}\n", qdevice.host);
+        }
+        text += &self.totem_section();
+        text += &self.quorum_section();
+        text += "logging {\n    to_syslog: yes\n}\nnodelist {\n";
         for Member {
             name,
             id,
@@ -124,9 +145,72 @@ nodelist {{
         text + "}\n"
     }
 
+    fn totem_section(&self) -> String {
+        let name = self.name();
+        let timing = if self.is_two_node() {
+            format!("consensus: {PAIR_CONSENSUS_MILLISECONDS}")
+        } else {
+            format!("token_coefficient: {TOKEN_MILLISECONDS_PER_HOST}")
+        };
+        let mut text = format!(
+            "\
+totem {{
+    version: 2
+    cluster_name: {name}
+    token: {TOKEN_MILLISECONDS}
+    {timing}
+    crypto_cipher: aes256
+    crypto_hash: sha256
+"
+        );
+        if self.is_two_node() {
+            for link in 0..self.members[0].addresses.len() {
+                text += &format!(
+                    "    interface {{
+        linknumber: {link}
+        knet_ping_interval: {PAIR_PING_MILLISECONDS}
+        knet_ping_timeout: {}
+    }}
+",
+                    TOKEN_MILLISECONDS / 2
+                );
+            }
+        }
+        text + "}\n"
+    }
+
+    fn quorum_section(&self) -> String {
+        let mut text = "quorum {\n    provider: corosync_votequorum\n".to_string();
+        text += &format!("    two_node: {}\n", u8::from(self.is_two_node()));
+        if let Some(Qdevice { address, .. }) = &self.qdevice {
+            let sync_timeout = SYNC_SECONDS * 1000;
+            text += &format!(
+                "    device {{
+        model: net
+        votes: 1
+        sync_timeout: {sync_timeout}
+        net {{
+            host: {address}
+            algorithm: ffsplit
+            tls: required
+        }}
+        heuristics {{
+            mode: sync
+            exec_xen_drbd: {HOSTS_AGENT} {HEURISTIC}
+        }}
+    }}
+"
+            );
+        }
+        text + "}\n"
+    }
+
     /// Pacemaker's options.
     pub(crate) fn properties(&self) -> Vec<(&'static str, String)> {
-        let watchdog_wait = if self.has_watchdog {
+        let watchdog_wait = if self.qdevice.is_some() {
+            // The lost host may wait for the vote first, and sbd takes seconds to see the result.
+            SYNC_SECONDS + WATCHDOG_SECONDS + 10
+        } else if self.has_watchdog {
             2 * WATCHDOG_SECONDS
         } else {
             0
@@ -151,8 +235,32 @@ nodelist {{
         for (name, value) in self.properties() {
             xml += &format!("<nvpair id=\"{SET}-{name}\" name=\"{name}\" value=\"{value}\"/>");
         }
-        xml + "</cluster_property_set></crm_config>" + RESOURCES + "</configuration>"
+        xml += "</cluster_property_set></crm_config>";
+        xml += RESOURCES;
+        if self.has_watchdog {
+            xml += "<fencing-topology>";
+            for (index, (id, device)) in (1..).zip(FENCING_LEVELS) {
+                xml += &format!(
+                    r#"<fencing-level id="{id}" index="{index}" target-pattern=".*" devices="{device}"/>"#
+                );
+            }
+            xml += "</fencing-topology>";
+        }
+        xml + "</configuration>"
     }
+}
+
+fn parse_qdevice(text: &str) -> Option<Qdevice> {
+    let value_of = |name| Some(settings(text).find(|(key, _)| *key == name)?.1);
+    let host = text
+        .lines()
+        .find_map(|line| line.strip_prefix(QDEVICE_MARK))?;
+    let (_, pair_id) = value_of("cluster_name")?.rsplit_once('-')?;
+    Some(Qdevice {
+        host: host.parse().ok()?,
+        address: value_of("host")?.parse().ok()?,
+        pair_id: u32::from_str_radix(pair_id, 16).ok()?,
+    })
 }
 
 /// Whether a corosync.conf connects nothing but this host, as the one of Debian's package does.
@@ -196,6 +304,11 @@ mod tests {
                 member("gamma", 3, ["192.0.2.3", "2001:db8::3"]),
             ],
             has_watchdog: true,
+            qdevice: Some(Qdevice {
+                host: "backup".parse().unwrap(),
+                address: "2001:db8::9".parse().unwrap(),
+                pair_id: 0xbeef,
+            }),
         };
         assert!(!is_placeholder(&config.corosync_conf()));
         assert_eq!(ClusterConfig::parse(&config.corosync_conf()), Some(config));

@@ -8,15 +8,19 @@
 //! * [`status`] reads `crm_mon`, and [`attributes`] what the hosts have noted about each other.
 //! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
 //! * [`lead`] says how long a fence waits, and [`failed_fence`] why the last one has failed.
+//! * [`watchdog`] and [`qdevice`] are its optional parts, and [`installation`] says what a host lacks.
 //! * [`unattended`] has the rules for a failover without a person.
 
 pub(crate) mod attributes;
 pub(crate) mod config;
 pub mod failed_fence;
+pub mod installation;
 pub(crate) mod lead;
 pub(crate) mod plan;
+pub(crate) mod qdevice;
 pub mod status;
 pub mod unattended;
+pub(crate) mod watchdog;
 
 use crate::core::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
@@ -30,6 +34,7 @@ pub struct ClusterReport {
     /// The hosts of its corosync.conf.
     pub members: Vec<HostName>,
     pub has_watchdog: bool,
+    pub installation: installation::Installation,
     /// `None`: Pacemaker does not answer there.
     pub status: Option<ClusterStatus>,
     /// The hosts for which its power-tab.txt has a switch.

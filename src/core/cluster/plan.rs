@@ -2,6 +2,8 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, Member, is_placeholder};
+use crate::core::cluster::qdevice::Qdevice;
+use crate::core::cluster::watchdog::WatchdogDevice;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host, join, unique};
 use crate::core::power::POWER_TAB;
@@ -18,7 +20,15 @@ pub(crate) struct MemberFacts {
     pub has_sbd: bool,
     /// sbd is set up with a disk, which is somebody else's work.
     pub has_sbd_device: bool,
+    /// sbd is enabled or runs, without a disk.
+    pub uses_sbd: bool,
     pub has_softdog: bool,
+    /// `None` from 0.5.0.
+    pub watchdog_device: Option<WatchdogDevice>,
+    pub has_qdevice_program: bool,
+    /// For a qdevice.
+    pub has_certificate: bool,
+    pub is_qdevice_connected: bool,
     pub corosync_conf: Option<String>,
     /// The SHA-256 of Corosync's key.
     pub key_digest: Option<String>,
@@ -40,7 +50,44 @@ pub(crate) struct MemberFacts {
 /// All hosts of the fleet, each with its facts.
 pub(crate) struct ClusterFacts(pub Vec<(HostName, MemberFacts)>);
 
+/// What the command line asks for.
+#[derive(Default)]
+pub(crate) struct ClusterWish {
+    pub watchdog: bool,
+    pub qdevice: Option<Qdevice>,
+    pub no_qdevice: bool,
+}
+
+impl ClusterWish {
+    /// Each has a space before it.
+    pub(crate) fn options(&self) -> String {
+        match &self.qdevice {
+            Some(qdevice) => format!(" --qdevice {}", qdevice.host),
+            None if self.watchdog => " --watchdog".to_string(),
+            None if self.no_qdevice => " --no-qdevice".to_string(),
+            None => String::new(),
+        }
+    }
+
+    fn qdevice_after(&self, installed: &[ClusterConfig]) -> Option<Qdevice> {
+        let before = installed.iter().find_map(|config| config.qdevice.clone());
+        match (self.qdevice.clone(), before) {
+            _ if self.no_qdevice => None,
+            (Some(named), Some(before)) => Some(Qdevice {
+                pair_id: before.pair_id,
+                ..named
+            }),
+            (named, before) => named.or(before),
+        }
+    }
+}
+
 impl MemberFacts {
+    /// 0.5.0 knows none of the steps that were added since.
+    pub(crate) fn is_of_older_release(&self) -> bool {
+        self.watchdog_device.is_none()
+    }
+
     pub(crate) fn our_config(&self) -> Option<ClusterConfig> {
         ClusterConfig::parse(self.corosync_conf.as_deref()?)
     }
@@ -55,18 +102,26 @@ impl MemberFacts {
 }
 
 impl ClusterFacts {
-    /// The cluster for these hosts, or all that speaks against it. A watchdog that is set up stays.
-    pub(crate) fn plan(&self, wants_watchdog: bool) -> Result<ClusterConfig, Vec<Note>> {
+    /// The cluster for these hosts, or all that speaks against it. A watchdog and a qdevice that
+    /// are set up stay, but a third host takes the place of the qdevice.
+    pub(crate) fn plan(&self, wish: &ClusterWish) -> Result<ClusterConfig, Vec<Note>> {
         let installed: Vec<ClusterConfig> = self
             .0
             .iter()
             .filter_map(|(_, facts)| facts.our_config())
             .collect();
-        let has_watchdog = wants_watchdog || installed.iter().any(|config| config.has_watchdog);
-
-        if has_watchdog && self.0.len() < 3 {
+        let is_pair = self.0.len() == 2;
+        if wish.qdevice.is_some() && !is_pair {
+            let text = msg!("A qdevice is for two hosts. More need only --watchdog.");
+            return Err(vec![text.into()]);
+        }
+        let qdevice = wish.qdevice_after(&installed).filter(|_| is_pair);
+        let had_watchdog = installed.iter().any(|config| config.has_watchdog);
+        let keeps_watchdog = had_watchdog && !(is_pair && wish.no_qdevice);
+        let has_watchdog = wish.watchdog || keeps_watchdog || qdevice.is_some();
+        if has_watchdog && is_pair && qdevice.is_none() {
             let text = msg!(
-                "A watchdog needs three hosts: of two that are cut off, neither would reset itself."
+                "A watchdog needs three hosts, or --qdevice: of two alone, the survivor would reset itself too."
             );
             return Err(vec![text.into()]);
         }
@@ -84,8 +139,12 @@ impl ClusterFacts {
         let config = ClusterConfig {
             members: self.members(&installed, &first_link),
             has_watchdog,
+            qdevice,
         };
-        if self.needs_restart(&config) {
+        if config.qdevice.is_some() {
+            obstacles.extend(self.obstacles_to_qdevice(&config));
+        }
+        if self.needs_restart(&config) || self.qdevice_to_enrol_with(wish, &config).is_some() {
             obstacles.extend(self.other_resources_would_stop());
         }
         if obstacles.is_empty() {
@@ -100,7 +159,46 @@ impl ClusterFacts {
         let (text, digest) = (Some(config.corosync_conf()), &self.0[0].1.key_digest);
         let differs =
             |facts: &MemberFacts| facts.corosync_conf != text || facts.key_digest != *digest;
-        digest.is_none() || !self.hosts_where(differs).is_empty()
+        // sbd starts and stops only with Corosync.
+        let has_wrong_sbd = |facts: &MemberFacts| {
+            !facts.is_of_older_release() && facts.uses_sbd != config.has_watchdog
+        };
+        digest.is_none()
+            || self
+                .0
+                .iter()
+                .any(|(_, facts)| differs(facts) || has_wrong_sbd(facts))
+    }
+
+    /// Debian enables sbd when it is installed.
+    pub(crate) fn hosts_with_stray_sbd(&self, config: &ClusterConfig) -> Vec<HostName> {
+        self.hosts_where(|facts| facts.uses_sbd && !config.has_watchdog)
+    }
+
+    /// Whether the watchdog goes, and no host has got its new files yet.
+    pub(crate) fn loses_watchdog(&self, config: &ClusterConfig) -> bool {
+        let mut installed = self.0.iter().map(|(_, facts)| facts.our_config());
+        !config.has_watchdog && installed.all(|it| it.is_some_and(|it| it.has_watchdog))
+    }
+
+    /// The qdevice, if the hosts need certificates from it. One that is named again and does not
+    /// work may have been reinstalled.
+    pub(crate) fn qdevice_to_enrol_with<'a>(
+        &self,
+        wish: &ClusterWish,
+        config: &'a ClusterConfig,
+    ) -> Option<&'a Qdevice> {
+        let is_enrolled = |(_, facts): &(HostName, MemberFacts)| {
+            facts.has_certificate
+                && facts
+                    .our_config()
+                    .is_some_and(|it| it.qdevice == config.qdevice)
+                && (facts.is_qdevice_connected || wish.qdevice.is_none())
+        };
+        config
+            .qdevice
+            .as_ref()
+            .filter(|_| !self.0.iter().all(is_enrolled))
     }
 
     /// What speaks against removing the cluster.
@@ -141,15 +239,11 @@ impl ClusterFacts {
     }
 
     fn obstacles_of_software(&self, has_watchdog: bool) -> Vec<Note> {
-        let install = |packages| {
-            let command = format!("apt install {packages}");
-            Some(Advice::Do(msg!("Run there: {}", Message::command(command))))
-        };
         let notes = [
             self.note_for(
                 |facts| !facts.has_pacemaker,
                 msg!("Pacemaker is not installed"),
-                install("pacemaker pacemaker-cli-utils"),
+                Some(advice_to_install("pacemaker pacemaker-cli-utils")),
             ),
             self.note_for(
                 MemberFacts::has_foreign_cluster,
@@ -162,7 +256,7 @@ impl ClusterFacts {
             self.note_for(
                 |facts| has_watchdog && !facts.has_sbd,
                 msg!("sbd is not installed"),
-                install("sbd"),
+                Some(advice_to_install("sbd")),
             ),
             self.note_for(
                 |facts| has_watchdog && facts.has_sbd_device,
@@ -179,6 +273,27 @@ impl ClusterFacts {
             ),
         ];
         notes.into_iter().flatten().collect()
+    }
+
+    fn obstacles_to_qdevice(&self, config: &ClusterConfig) -> Vec<Note> {
+        let mut notes = Vec::new();
+        notes.extend(self.note_for(
+            MemberFacts::is_of_older_release,
+            msg!("it has an older xen-migrate; upgrade it first"),
+            None,
+        ));
+        notes.extend(self.note_for(
+            |facts| !facts.has_qdevice_program && !facts.is_of_older_release(),
+            msg!("corosync-qdevice is not installed"),
+            Some(advice_to_install("corosync-qdevice")),
+        ));
+        if config.members[0].addresses.len() == 1 {
+            notes.push(Note::new(
+                msg!("A qdevice needs two networks between the hosts: with one, a reboot of its switch would reset both."),
+                [Advice::Do(msg!("Give DRBD a direct cable, and let ssh use the other network."))],
+            ));
+        }
+        notes
     }
 
     fn obstacles_of_fencing(&self, has_watchdog: bool) -> Vec<Note> {
@@ -199,12 +314,15 @@ impl ClusterFacts {
         if let Some(last) = notes.last_mut() {
             last.advice
                 .push(Advice::See("man power-tab.txt".to_string()));
-            if self.0.len() > 2 {
-                last.advice.push(Advice::Do(msg!(
-                    "For hosts without a switch, add: {}",
-                    "--watchdog"
-                )));
-            }
+            let option = if self.0.len() > 2 {
+                "--watchdog"
+            } else {
+                "--qdevice HOST"
+            };
+            last.advice.push(Advice::Do(msg!(
+                "For hosts without a switch, add: {}",
+                option
+            )));
         }
         notes
     }
@@ -322,6 +440,11 @@ impl ClusterFacts {
     }
 }
 
+fn advice_to_install(packages: &str) -> Advice {
+    let command = format!("apt install {packages}");
+    Advice::Do(msg!("Run there: {}", Message::command(command)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -367,21 +490,25 @@ mod tests {
 
     #[test]
     fn the_plan_is_the_same_on_every_host_and_can_be_repeated() {
-        let config = fleet(&["b", "c"]).plan(false).unwrap();
+        let config = fleet(&["b", "c"]).plan(&ClusterWish::default()).unwrap();
         assert_eq!(config.members[0].addresses.len(), 2);
         let mut again = fleet(&["c", "b"]);
-        assert_eq!(again.plan(false).unwrap(), config);
+        assert_eq!(again.plan(&ClusterWish::default()).unwrap(), config);
         assert!(again.needs_restart(&config));
         install(&mut again, &config);
-        assert!(!again.needs_restart(&again.plan(false).unwrap()));
+        assert!(!again.needs_restart(&again.plan(&ClusterWish::default()).unwrap()));
     }
 
     #[test]
     fn a_new_host_takes_no_id_and_no_watchdog_away() {
-        let before = fleet(&["b", "c", "d"]).plan(true).unwrap();
+        let wish = ClusterWish {
+            watchdog: true,
+            ..ClusterWish::default()
+        };
+        let before = fleet(&["b", "c", "d"]).plan(&wish).unwrap();
         let mut grown = fleet(&["a", "b", "d"]);
         install(&mut grown, &before);
-        let after = grown.plan(false).unwrap();
+        let after = grown.plan(&ClusterWish::default()).unwrap();
         let ids: Vec<_> = after
             .members
             .iter()
@@ -391,26 +518,44 @@ mod tests {
         assert!(after.has_watchdog);
 
         grown.0[1].1.online_nodes = before.names();
-        assert!(grown.plan(false).is_err(), "c would be left behind");
+        assert!(
+            grown.plan(&ClusterWish::default()).is_err(),
+            "c would be left behind"
+        );
+    }
+
+    #[test]
+    fn a_third_host_takes_the_place_of_the_qdevice() {
+        let mut before = fleet(&["a", "b"]).plan(&ClusterWish::default()).unwrap();
+        before.has_watchdog = true;
+        before.qdevice = Some(Qdevice {
+            host: "q".parse().unwrap(),
+            address: [192, 0, 2, 9].into(),
+            pair_id: 1,
+        });
+        let mut grown = fleet(&["a", "b", "c"]);
+        install(&mut grown, &before);
+        let after = grown.plan(&ClusterWish::default()).unwrap();
+        assert!(after.has_watchdog && after.qdevice.is_none());
     }
 
     #[test]
     fn what_others_have_put_into_our_cluster_is_not_stopped() {
         let mut facts = fleet(&["a", "b"]);
-        let config = facts.plan(false).unwrap();
+        let config = facts.plan(&ClusterWish::default()).unwrap();
         install(&mut facts, &config);
         facts.0[0].1.other_resources = vec!["address".to_string()];
-        assert!(facts.plan(false).is_ok());
+        assert!(facts.plan(&ClusterWish::default()).is_ok());
         assert_eq!(facts.obstacles_to_removal().len(), 1);
         facts.0[1].1.key_digest = None;
-        assert!(facts.plan(false).is_err());
+        assert!(facts.plan(&ClusterWish::default()).is_err());
     }
 
     #[test]
     fn drbd_cables_between_pairs_are_no_second_link() {
         let mut facts = fleet(&["a", "b", "c"]);
         facts.0[0].1.drbd_addresses[0].1 = [203, 0, 113, 2].into();
-        let config = facts.plan(false).unwrap();
+        let config = facts.plan(&ClusterWish::default()).unwrap();
         assert!(
             config
                 .members

@@ -27,6 +27,9 @@ pub struct ClusterNode {
     pub was_fenced: bool,
     /// The history has a fence that has failed.
     pub has_failed_fence: bool,
+    /// A fence is under way. It goes on when its host rejoins, which is then shown as online.
+    #[serde(default)]
+    pub has_pending_fence: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +88,7 @@ impl ClusterStatus {
                     is_watching,
                     was_fenced: has_fence("success"),
                     has_failed_fence: has_fence("failed"),
+                    has_pending_fence: has_pending_fence(&document, element),
                 });
             }
         }
@@ -132,6 +136,15 @@ impl ClusterStatus {
         self.view_of(host) == ClusterView::Quorum(PeerInCluster::Down)
     }
 
+    /// Whether hosts that this one has lost may have a quorum, and be fencing it.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        !self.has_quorum
+            && self
+                .nodes
+                .iter()
+                .any(|node| node.state == NodeState::Unclean)
+    }
+
     /// The host that does the failover for all. If it dies, the next one takes its place.
     pub(crate) fn coordinator(&self) -> Option<&HostName> {
         let online = self
@@ -143,6 +156,22 @@ impl ClusterStatus {
             .map(|node| &node.name)
             .min()
     }
+}
+
+/// A fence whose origin has gone can stay in the history, but nobody completes it.
+fn has_pending_fence(document: &Document<'_>, node: Node<'_, '_>) -> bool {
+    let has_gone = |name: &str| {
+        let mut named = document
+            .descendants()
+            .filter(|it| it.attribute("name") == Some(name));
+        named.any(|it| node_state(it) == NodeState::Offline)
+    };
+    document.descendants().any(|event| {
+        event.has_tag_name("fence_event")
+            && event.attribute("target") == node.attribute("name")
+            && event.attribute("status") == Some("pending")
+            && !event.attribute("origin").is_some_and(has_gone)
+    })
 }
 
 fn is_true(element: Node<'_, '_>, attribute: &str) -> bool {

@@ -40,6 +40,11 @@ impl Fleet {
 
     /// Whether the hosts that are online would keep their quorum without one of them.
     pub(crate) fn has_vote_to_spare(&self) -> bool {
+        let reports = self.cluster_reports().into_iter();
+        let mut qdevices = reports.filter_map(|(_, report)| report.installation.qdevice.as_ref());
+        if qdevices.any(|qdevice| !qdevice.is_connected) {
+            return false;
+        }
         self.cluster_status().is_some_and(|status| {
             let voting = status.nodes.iter().filter(|node| node.has_vote());
             let (votes, all) = (voting.count(), status.nodes.len());
@@ -74,6 +79,9 @@ impl Fleet {
             }
         }
         for (host, report) in self.cluster_reports() {
+            for note in report.installation.problems() {
+                add(host.into(), note);
+            }
             let mut lacking = report.members.clone();
             lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
             if !lacking.is_empty() && !report.has_watchdog {

@@ -10,6 +10,7 @@ use crate::core::fencing::ClusterView;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
+use crate::host::observe::cluster_installation;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{fences, power_tab};
 use crate::msg;
@@ -83,6 +84,7 @@ pub(crate) fn report(system: &dyn System, drbd: &DrbdState) -> Option<ClusterRep
     Some(ClusterReport {
         members: config.names(),
         has_watchdog: config.has_watchdog,
+        installation: cluster_installation::read(system, &config),
         status: status(system),
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
         unprotected: unprotected_resources(system, drbd),

@@ -5,6 +5,7 @@ mod block_layers;
 mod bridges;
 mod capacity;
 pub(crate) mod cib;
+pub(crate) mod cluster_installation;
 pub(crate) mod cluster_status;
 pub(crate) mod config_search;
 pub(crate) mod conflicts;

@@ -368,8 +368,10 @@ impl Lab {
                 ..Printed::default()
             };
         }
+        let input = xen_drbd::system::System::read_input(system, usize::MAX).unwrap_or_default();
         let ctx = Ctx {
             upstream: system.upstream(),
+            input: &input,
             ..Ctx::new(self, system.host(), system.pid(), system.stream())
         };
         let printed = programs::run(&ctx, argv)

@@ -4,16 +4,21 @@
 //! That cluster runs no domU, so it is simply restarted on all hosts when its members change. It
 //! gets its fence device only once all hosts have joined.
 
+mod local;
+mod qdevice;
+mod qnetd;
 pub(super) mod steps;
+mod watchdog;
 
 use super::all_hosts::FleetSetup;
-use super::steps::SetupStep;
+use super::steps::{SetupStep, StepReport};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
-use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, RESOURCE_IDS};
-use crate::core::cluster::plan::ClusterFacts;
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS, RESOURCE_IDS};
+use crate::core::cluster::plan::{ClusterFacts, ClusterWish};
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
+use crate::core::cluster::watchdog::XEN_DRIVER;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::{Message, ToMessage};
@@ -24,6 +29,8 @@ use crate::host::observe::cluster_status;
 use crate::msg;
 use crate::power;
 use crate::system::{SleepEnd, To};
+use qnetd::Qnetd;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use steps::ClusterStep;
 
@@ -36,15 +43,24 @@ const KEY_BYTES: usize = 256;
 pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandResult {
     let context = setup.context;
     let facts = inspect(setup)?;
-    let config = facts.plan(args.watchdog).map_err(refusal)?;
+    let mut wish = ClusterWish {
+        watchdog: args.watchdog,
+        qdevice: None,
+        no_qdevice: args.no_qdevice,
+    };
+    if let Some(host) = &args.qdevice {
+        wish.qdevice = Some(qnetd::locate(context.system, host)?);
+    }
+    let config = facts.plan(&wish).map_err(refusal)?;
+    let signer = match facts.qdevice_to_enrol_with(&wish, &config) {
+        Some(qdevice) => Some(examine_qnetd(setup, &qdevice.host)?),
+        None => None,
+    };
     check_switches(context, &config)?;
     print_plan(context, &config);
+    print_watchdogs(context, &facts, &config);
 
-    let command = if args.watchdog {
-        format!("{} --watchdog", OwnCommand::SetupCluster)
-    } else {
-        OwnCommand::SetupCluster.to_string()
-    };
+    let command = format!("{}{}", OwnCommand::SetupCluster, wish.options());
     if !args.install {
         print_drbd_conf(context, &facts, setup.program_here());
         context.out(msg!(
@@ -57,7 +73,8 @@ pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
         "The set-up is not complete. Repeat it: {}",
         Message::command(command)
     ));
-    install(setup, args, &facts, &config).map_err(|failure| failure.with_advice(again))?;
+    install(setup, args, &facts, &config, signer.as_ref())
+        .map_err(|failure| failure.with_advice(again))?;
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()
@@ -183,6 +200,43 @@ fn print_plan(context: Context<'_>, config: &ClusterConfig) {
     }
 }
 
+fn print_watchdogs(context: Context<'_>, facts: &ClusterFacts, config: &ClusterConfig) {
+    let with_stray_sbd = facts.hosts_with_stray_sbd(config);
+    if !with_stray_sbd.is_empty() {
+        context.out(msg!(
+            "sbd would reset healthy hosts in this cluster, so it gets disabled on: {}",
+            join(with_stray_sbd, ", ")
+        ));
+    }
+    if !config.has_watchdog {
+        return;
+    }
+    if let Some(qdevice) = &config.qdevice {
+        context.out(msg!(
+            "If the two hosts lose each other, {} chooses the one that goes on.",
+            qdevice.host
+        ));
+    }
+    let mut with_xens = Vec::new();
+    for (host, facts) in &facts.0 {
+        match &facts.watchdog_device {
+            Some(device) if device.exists && device.driver.as_deref() != Some(XEN_DRIVER) => {
+                context.out(msg!(
+                    "{} uses the watchdog {}. While it runs no domU and no cluster, prove that this resets it: {}",
+                    host,
+                    device.driver.as_ref().unwrap_or(&device.path),
+                    Message::command(format!("sbd -w {} test-watchdog", device.path))
+                ));
+            }
+            Some(_) => with_xens.push(host),
+            None => {}
+        }
+    }
+    if !with_xens.is_empty() {
+        context.out(msg!("Xen's watchdog is used on: {}", join(with_xens, ", ")));
+    }
+}
+
 /// Prints what the operator has to add to drbd.conf, if anything.
 fn print_drbd_conf(context: Context<'_>, facts: &ClusterFacts, program: &str) {
     let resources = unique(facts.0.iter().flat_map(|(_, facts)| &facts.unprotected));
@@ -225,6 +279,7 @@ fn install(
     args: &SetupArgs,
     facts: &ClusterFacts,
     config: &ClusterConfig,
+    signer: Option<&Qnetd<'_>>,
 ) -> CommandResult<()> {
     let (context, system) = (setup.context, setup.context.system);
     setup.connect(&args.key_type);
@@ -234,7 +289,13 @@ fn install(
     if config.has_watchdog {
         on_all_hosts(setup, ClusterStep::PrepareWatchdog)?;
     }
-    if facts.needs_restart(config) {
+    if let Some(qnetd) = signer {
+        make_certificates(setup, qnetd, config)?;
+    }
+    if facts.loses_watchdog(config) {
+        forget_watchdog(setup, config)?;
+    }
+    if signer.is_some() || facts.needs_restart(config) {
         context.out(msg!("\nStarting the cluster on all hosts ..."));
         on_all_hosts(setup, ClusterStep::StopPacemaker)?;
         // A new key also keeps out a host that was retired while it was off.
@@ -249,8 +310,7 @@ fn install(
     }
     on_all_hosts(setup, ClusterStep::Start)?;
 
-    let status = wait_for_all(context, config, |node| node.state == NodeState::Online)
-        .map_err(|hosts| failed(msg!("These have not joined the cluster: {}. Corosync needs the UDP ports 5405 and 5406.", hosts)))?;
+    let status = wait_until_joined(context, config)?;
     for retired in status
         .nodes
         .iter()
@@ -259,6 +319,95 @@ fn install(
         let words = ["--force", "--remove", retired.name.as_str()];
         cluster_status::run_tool(system, "crm_node", &words).map_err(failed)?;
     }
+    configure_pacemaker(context, config)?;
+    wait_for_all(context, config, |node| node.is_watching).map_err(|hosts| {
+        failed(msg!(
+            "Pacemaker has not started its resource on {}; see crm_mon -1 -r -f.",
+            hosts
+        ))
+    })?;
+    match &config.qdevice {
+        Some(qdevice) => check_connection(setup, &qdevice.host),
+        None => Ok(()),
+    }
+}
+
+/// Logs in to the machine, and refuses one that would die with a member.
+fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, host: &HostName) -> CommandResult<Qnetd<'a>> {
+    let qnetd = Qnetd::log_in(setup.context, host);
+    let identity = qnetd.identity()?;
+    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::ListGuests));
+    if setup.has_problems {
+        return Err(failed(msg!("This needs all hosts. No changes made.")));
+    }
+    for (member, report) in setup.host_names().iter().zip(reports) {
+        if identity.is_called(member.as_str())
+            || report.guests.iter().any(|it| identity.is_guest(it))
+        {
+            let text = msg!(
+                "{} would die with {}. The qdevice must be a third machine, and no domU of the pair.",
+                host,
+                member
+            );
+            return Err(refusal(vec![text.into()]));
+        }
+    }
+    qnetd.check_that_it_runs()?;
+    Ok(qnetd)
+}
+
+fn make_certificates(
+    setup: &mut FleetSetup<'_>,
+    qnetd: &Qnetd<'_>,
+    config: &ClusterConfig,
+) -> CommandResult<()> {
+    let step = ClusterStep::RequestCertificate {
+        authority: qnetd.authority()?,
+        cluster_name: config.name(),
+    };
+    let reports = on_all_hosts(setup, step)?;
+    let mut certificates = BTreeMap::new();
+    for (host, report) in setup.host_names().into_iter().zip(reports) {
+        certificates.insert(
+            host,
+            qnetd.sign(&config.name(), &report.certificate_request)?,
+        );
+    }
+    on_all_hosts(setup, ClusterStep::ImportCertificate(certificates)).map(drop)
+}
+
+/// The hosts have had the time to connect while Pacemaker started.
+fn check_connection(setup: &mut FleetSetup<'_>, qdevice: &HostName) -> CommandResult<()> {
+    let unconnected = inspect(setup)?.hosts_where(|facts| !facts.is_qdevice_connected);
+    if unconnected.is_empty() {
+        return Ok(());
+    }
+    Err(failed(msg!(
+        "{}: no connection to the qdevice {}, on TCP port 5403. Until there is one, a host resets itself if the other one dies or reboots.",
+        join(unconnected, ", "),
+        qdevice
+    )))
+}
+
+/// Pacemaker does not start without sbd while its configuration counts on a watchdog. So every host
+/// must get the new one before sbd goes.
+fn forget_watchdog(setup: &mut FleetSetup<'_>, config: &ClusterConfig) -> CommandResult<()> {
+    let context = setup.context;
+    on_all_hosts(setup, ClusterStep::Start)?;
+    wait_until_joined(context, config)?;
+    for (id, _) in FENCING_LEVELS {
+        let level = format!("<fencing-level id=\"{id}\"/>");
+        cluster_status::run_tool(
+            context.system,
+            "cibadmin",
+            &["--delete", "--xml-text", &level],
+        )
+        .map_err(failed)?;
+    }
+    configure_pacemaker(context, config)
+}
+
+fn configure_pacemaker(context: Context<'_>, config: &ClusterConfig) -> CommandResult<()> {
     let xml = config.pacemaker_xml();
     let words = [
         "--modify",
@@ -268,25 +417,28 @@ fn install(
         "--xml-text",
         &xml,
     ];
-    cluster_status::run_tool(system, "cibadmin", &words).map_err(failed)?;
-    wait_for_all(context, config, |node| node.is_watching).map_err(|hosts| {
-        failed(msg!(
-            "Pacemaker has not started its resource on {}; see crm_mon -1 -r -f.",
-            hosts
-        ))
-    })?;
+    cluster_status::run_tool(context.system, "cibadmin", &words).map_err(failed)?;
     Ok(())
 }
 
+fn wait_until_joined(context: Context<'_>, config: &ClusterConfig) -> CommandResult<ClusterStatus> {
+    wait_for_all(context, config, |node| node.state == NodeState::Online).map_err(|hosts| {
+        failed(msg!(
+            "These have not joined the cluster: {}. Corosync needs the UDP ports 5405 and 5406.",
+            hosts
+        ))
+    })
+}
+
 /// Fails if the step fails anywhere, since the next one would not be safe then.
-fn on_all_hosts(setup: &mut FleetSetup<'_>, step: ClusterStep) -> CommandResult<()> {
-    setup.on_each_host(|_| SetupStep::Cluster(step.clone()));
+fn on_all_hosts(setup: &mut FleetSetup<'_>, step: ClusterStep) -> CommandResult<Vec<StepReport>> {
+    let reports = setup.on_each_host(|_| SetupStep::Cluster(step.clone()));
     if setup.has_problems {
         return Err(failed(msg!(
             "The cluster may be stopped now. Until it runs, nothing fails over, and a domU can stall if its standby dies."
         )));
     }
-    Ok(())
+    Ok(reports)
 }
 
 /// Waits until all members are as wanted. The error names those that are not.

@@ -1,34 +1,31 @@
 //! What each host does for `setup ALL --cluster` and `--no-cluster`.
 
-use crate::core::cluster::config::{COROSYNC_CONF, FENCE_AGENT, RESOURCE_IDS, WATCHDOG_SECONDS};
+use super::local::{delete, exists, folder_of, make_folder, read, run, write};
+use super::{qdevice, watchdog};
+use crate::applets::setup::steps::StepReport;
+use crate::core::cluster::config::{COROSYNC_CONF, FENCE_AGENT, HOSTS_AGENT, RESOURCE_IDS};
 use crate::core::cluster::plan::MemberFacts;
+use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::status::NodeState;
+use crate::core::cluster::watchdog::START_DELAY_SECONDS;
 use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
 use crate::core::protocol::hex;
-use crate::host::act::add_lines::add_lines;
 use crate::host::observe::inspect::drbd_state;
-use crate::host::observe::{cib, cluster_status};
+use crate::host::observe::{cib, cluster_installation, cluster_status};
 use crate::host::store::power_tab;
-use crate::msg;
 use crate::peer::addresses;
-use crate::system::{Call, System};
+use crate::system::System;
+use crate::xen;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::io::{self, ErrorKind};
+use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 const AUTHKEY: &str = "/etc/corosync/authkey";
 const CONF_BEFORE: &str = "/etc/corosync/corosync.conf.before-xen-drbd";
 const CIB_FOLDER: &str = "/var/lib/pacemaker/cib";
-const SBD_SETTINGS: &str = "/etc/default/sbd";
-const WATCHDOG_MODULES: &str = "/etc/modules-load.d/xen-drbd.conf";
-const HOSTS_AGENT: &str = "/usr/lib/ocf/resource.d/xen-drbd/hosts";
-
-/// Below the limit of root's login.
-const SERVICE_LIMIT: Duration = Duration::from_secs(240);
 
 /// The steps, in their order. Each can be repeated.
 #[derive(Clone, Serialize, Deserialize)]
@@ -36,7 +33,14 @@ const SERVICE_LIMIT: Duration = Duration::from_secs(240);
 pub(in crate::applets::setup) enum ClusterStep {
     /// Report the facts, with the routes to these hosts.
     Inspect(Vec<HostName>),
+    ListGuests,
     PrepareWatchdog,
+    /// Trust the qdevice's authority, and report what it has to sign.
+    RequestCertificate {
+        authority: String,
+        cluster_name: String,
+    },
+    ImportCertificate(BTreeMap<HostName, Vec<u8>>),
     /// Leave the cluster cleanly. All hosts do that before any stops Corosync, because a host that
     /// loses its quorum while Pacemaker runs is reset by its watchdog.
     StopPacemaker,
@@ -49,21 +53,33 @@ pub(in crate::applets::setup) enum ClusterStep {
     Remove,
 }
 
-/// Only `Inspect` returns facts.
 pub(in crate::applets::setup) fn perform(
     system: &dyn System,
     us: &HostName,
     step: &ClusterStep,
-) -> Result<Option<MemberFacts>, Message> {
+    report: &mut StepReport,
+) -> Result<(), Message> {
     match step {
-        ClusterStep::Inspect(hosts) => return inspect(system, us, hosts).map(Some),
-        ClusterStep::StopPacemaker => run(system, "systemctl", &["stop", "pacemaker"])?,
+        ClusterStep::Inspect(hosts) => report.cluster = Some(inspect(system, us, hosts)?),
+        ClusterStep::ListGuests => report.guests = guests(system)?,
+        ClusterStep::PrepareWatchdog => watchdog::prepare_device(system)?,
+        ClusterStep::RequestCertificate {
+            authority,
+            cluster_name,
+        } => {
+            report.certificate_request =
+                qdevice::request_certificate(system, authority, cluster_name)?;
+        }
+        ClusterStep::ImportCertificate(certificates) => {
+            let own = certificates.get(us).map_or(&[][..], Vec::as_slice);
+            qdevice::import_certificate(system, own)?;
+        }
+        ClusterStep::StopPacemaker => stop_pacemaker(system)?,
         ClusterStep::Install { corosync_conf, key } => install(system, corosync_conf, key)?,
-        ClusterStep::PrepareWatchdog => prepare_watchdog(system)?,
         ClusterStep::Start => start(system)?,
         ClusterStep::Remove => remove(system)?,
     }
-    Ok(None)
+    Ok(())
 }
 
 fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<MemberFacts, Message> {
@@ -74,10 +90,6 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
     let text_of = |path| -> Result<Option<String>, Message> {
         Ok(read(system, path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     };
-    let sbd_settings = text_of(SBD_SETTINGS)?.unwrap_or_default();
-    let mut sbd_devices = sbd_settings
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("SBD_DEVICE="));
     let programs = [
         "/usr/sbin/corosync",
         "/usr/sbin/pacemakerd",
@@ -89,7 +101,13 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
     let mut facts = MemberFacts {
         has_pacemaker: programs.iter().all(|path| exists(system, path)),
         has_sbd: exists(system, "/usr/sbin/sbd"),
-        has_sbd_device: sbd_devices.any(|devices| devices.contains('/')),
+        has_sbd_device: cluster_installation::sbd_settings(system).has_disk(),
+        uses_sbd: cluster_installation::uses_sbd_without_disk(system),
+        watchdog_device: Some(cluster_installation::watchdog_device(system)),
+        has_qdevice_program: exists(system, "/usr/sbin/corosync-qdevice"),
+        has_certificate: qdevice::has_certificate(system),
+        is_qdevice_connected: qdevice::has_certificate(system)
+            && cluster_installation::is_qdevice_connected(system),
         has_softdog: exists(system, "/sys/module/softdog/refcnt"),
         corosync_conf: text_of(COROSYNC_CONF)?,
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
@@ -126,6 +144,31 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
     Ok(facts)
 }
 
+fn guests(system: &dyn System) -> Result<Vec<Guest>, Message> {
+    let toolstack = xen::detect_toolstack(system, None)?;
+    let mut guests = Vec::new();
+    for domain in xen::domains(system, toolstack)? {
+        if domain.id != 0 {
+            let stored = xen::stored_config(system, toolstack, domain.id);
+            guests.push(Guest {
+                name: domain.name,
+                uuid: stored.ok().and_then(|stored| stored.uuid),
+            });
+        }
+    }
+    Ok(guests)
+}
+
+fn stop_pacemaker(system: &dyn System) -> Result<(), Message> {
+    let has_watchdog = cluster_status::our_config(system).is_some_and(|it| it.has_watchdog);
+    // sbd ends second: a Pacemaker that has started with it waits for it at the end.
+    run(system, "systemctl", &["stop", "pacemaker"])?;
+    if !has_watchdog {
+        watchdog::end_stray_sbd(system)?;
+    }
+    Ok(())
+}
+
 fn install(system: &dyn System, corosync_conf: &str, key: &[u8]) -> Result<(), Message> {
     run(system, "systemctl", &["stop", "corosync"])?;
     // The plan has made sure that this is only the package's cluster of one host, without resources.
@@ -141,23 +184,12 @@ fn install(system: &dyn System, corosync_conf: &str, key: &[u8]) -> Result<(), M
     Ok(())
 }
 
-fn prepare_watchdog(system: &dyn System) -> Result<(), Message> {
-    // Xen itself resets the machine if Dom0 stops feeding this one.
-    if !exists(system, "/dev/watchdog") {
-        run(system, "modprobe", &["xen_wdt"])?;
-        write(system, WATCHDOG_MODULES, b"xen_wdt\n")?;
-    }
-    let timeout = format!("SBD_WATCHDOG_TIMEOUT={WATCHDOG_SECONDS}");
-    add_lines(system, SBD_SETTINGS, "", &[timeout]).map_err(file_error(SBD_SETTINGS))
-}
-
 fn start(system: &dyn System) -> Result<(), Message> {
     // The package has these links. An installation by hand gets them here.
     for path in [HOSTS_AGENT, &format!("/usr/sbin/{FENCE_AGENT}")] {
         if !exists(system, path) {
+            make_folder(system, folder_of(path))?;
             let link = system.real_path(path);
-            let folder = link.rsplit_once('/').map_or("/", |(folder, _)| folder);
-            run(system, "mkdir", &["-p", "-m", "755", "--", folder])?;
             run(
                 system,
                 "ln",
@@ -165,27 +197,42 @@ fn start(system: &dyn System) -> Result<(), Message> {
             )?;
         }
     }
-    let mut enable = vec!["enable", "corosync", "pacemaker"];
-    if cluster_status::our_config(system).is_some_and(|config| config.has_watchdog) {
-        enable.push("sbd");
+    let config = cluster_status::our_config(system);
+    if config
+        .as_ref()
+        .is_some_and(|config| config.qdevice.is_some())
+    {
+        qdevice::enable(system)?;
+    } else {
+        qdevice::disable(system)?;
     }
-    run(system, "systemctl", &enable)?;
+    if !config.is_some_and(|config| config.has_watchdog) {
+        watchdog::disable(system)?;
+        return start_services(system);
+    }
+    watchdog::enable(system)?;
+    // Only a host that has crashed needs the delay.
+    watchdog::write_times(system, 0)?;
+    let started = start_services(system);
+    watchdog::write_times(system, START_DELAY_SECONDS)?;
+    started
+}
+
+fn start_services(system: &dyn System) -> Result<(), Message> {
+    run(system, "systemctl", &["enable", "corosync", "pacemaker"])?;
     run(system, "systemctl", &["start", "corosync", "pacemaker"])
 }
 
 fn remove(system: &dyn System) -> Result<(), Message> {
-    let Some(config) = cluster_status::our_config(system) else {
+    if cluster_status::our_config(system).is_none() {
         return Ok(());
-    };
-    run(system, "systemctl", &["stop", "corosync"])?;
-    let mut disable = vec!["disable", "corosync", "pacemaker"];
-    if config.has_watchdog {
-        disable.push("sbd");
     }
-    run(system, "systemctl", &disable)?;
+    run(system, "systemctl", &["stop", "corosync"])?;
+    qdevice::disable(system)?;
+    watchdog::disable(system)?;
+    run(system, "systemctl", &["disable", "corosync", "pacemaker"])?;
     remove_cib(system)?;
     delete(system, AUTHKEY)?;
-    delete(system, WATCHDOG_MODULES)?;
     // This comes last: while the file is ours, the step can be repeated.
     match read(system, CONF_BEFORE)? {
         Some(before) => write(system, COROSYNC_CONF, &before)?,
@@ -203,38 +250,4 @@ fn remove_cib(system: &dyn System) -> Result<(), Message> {
         }
     }
     Ok(())
-}
-
-fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<(), Message> {
-    let call = Call::new(program, words.iter().copied()).with_time_limit(SERVICE_LIMIT);
-    let output = system.run(&call)?;
-    if output.is_success() {
-        return Ok(());
-    }
-    Err(msg!("{}: {}", call.to_string(), output.stderr.trim()))
-}
-
-fn exists(system: &dyn System, path: &str) -> bool {
-    system.access(Path::new(path)).is_ok()
-}
-
-fn file_error(path: &str) -> impl Fn(io::Error) -> Message {
-    move |why| msg!("{}: {}", path, why)
-}
-
-fn read(system: &dyn System, path: &str) -> Result<Option<Vec<u8>>, Message> {
-    match system.read(Path::new(path)) {
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(file_error(path)),
-    }
-}
-
-fn write(system: &dyn System, path: &str, bytes: &[u8]) -> Result<(), Message> {
-    system
-        .replace(Path::new(path), bytes)
-        .map_err(file_error(path))
-}
-
-fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
-    system.remove(Path::new(path)).map_err(file_error(path))
 }

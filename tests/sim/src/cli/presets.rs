@@ -58,6 +58,9 @@ pub struct New {
     /// With a BMC for each host in power-tab.txt
     #[arg(long)]
     switches: bool,
+    /// With a second network, for DRBD
+    #[arg(long)]
+    drbd_network: bool,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -89,6 +92,7 @@ impl New {
             pace: PACE,
             pacemaker: false,
             switches: false,
+            drbd_network: false,
         }
     }
 }
@@ -129,6 +133,13 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             host.root_ssh = true;
         }
     });
+    if new.drbd_network {
+        lab.with(|f| {
+            f.hosts
+                .values_mut()
+                .for_each(sim::model::Host::add_drbd_network)
+        });
+    }
     if new.switches {
         sim::programs::fence_agents::write_power_tables(&lab);
     }

@@ -35,6 +35,9 @@ pub struct Host {
     pub fqdn: String,
     /// Its address in the network between the hosts.
     pub address: String,
+    /// Its address in a network that only DRBD uses.
+    #[serde(default)]
+    pub second_address: Option<String>,
     /// Other names that resolve to it.
     pub aliases: Vec<String>,
     pub powered: bool,
@@ -143,12 +146,23 @@ pub enum Stdin {
 }
 
 impl Host {
+    pub fn drbd_address(&self) -> &str {
+        self.second_address.as_ref().unwrap_or(&self.address)
+    }
+
+    pub fn add_drbd_network(&mut self) {
+        let address = self.address.replace("192.0.2.", "198.51.100.");
+        self.aliases.push(address.clone());
+        self.second_address = Some(address);
+    }
+
     /// A typical host: on, xl 4.17, DRBD 8.4 with drbd-utils 9.22, 16 GiB, one bridge.
     pub fn new(name: &str, number: usize) -> Host {
         Host {
             name: name.to_string(),
             fqdn: format!("{name}.example.org"),
             address: format!("192.0.2.{number}"),
+            second_address: None,
             aliases: Vec::new(),
             powered: true,
             outlets_off: BTreeSet::new(),

@@ -270,8 +270,8 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool)
             lines.push(format!(
                 "exists path {} local:ipv4:{}:{port} peer:ipv4:{}:{port} established:{}",
                 who(peer, link),
-                fleet.host(host).address,
-                fleet.host(peer).address,
+                fleet.host(host).drbd_address(),
+                fleet.host(peer).drbd_address(),
                 yes(link.state == Connection::Connected),
                 port = resource.port
             ));

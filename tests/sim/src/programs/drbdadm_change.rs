@@ -402,8 +402,8 @@ fn net_operand(f: &Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> 
 fn addresses(f: &Fleet, host: &str, peer: &str, port: u16) -> String {
     format!(
         "ipv4:{}:{port} ipv4:{}:{port}",
-        f.host(host).address,
-        f.host(peer).address
+        f.host(host).drbd_address(),
+        f.host(peer).drbd_address()
     )
 }
 

@@ -164,7 +164,7 @@ pub fn dump_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resou
         }
         out += &format!(
             "        address          ipv4 {}:{};\n    }}\n",
-            f.host(peer).address,
+            f.host(peer).drbd_address(),
             resource.port
         );
     }
@@ -239,7 +239,7 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
             for b in &hosts[at + 1..] {
                 out += "    <connection>\n";
                 for h in [a, b] {
-                    let address = &f.host(h).address;
+                    let address = f.host(h).drbd_address();
                     out += &format!(
                         "        <host name=\"{h}\"><address family=\"ipv4\" port=\"{port}\">{address}</address></host>\n"
                     );
@@ -268,7 +268,7 @@ fn xml_host(
     let address = format!(
         "        <address family=\"ipv4\" port=\"{}\">{}</address>\n",
         port,
-        f.host(host).address
+        f.host(host).drbd_address()
     );
     let mut out = if resource.on[host].configured.is_floating {
         "    <host floating=\"1\">\n".to_string()

@@ -444,12 +444,12 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
         out += &format!("    connection {{\n        _peer_node_id {node};\n        path {{\n");
         out += &format!(
             "            _this_host ipv4 {}:{};\n",
-            f.host(host).address,
+            f.host(host).drbd_address(),
             resource.port
         );
         out += &format!(
             "            _remote_host ipv4 {}:{};\n        }}\n",
-            f.host(peer).address,
+            f.host(peer).drbd_address(),
             resource.port
         );
         if link.state == Connection::StandAlone {
@@ -487,7 +487,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
         }
         out += &format!(
             "    }}\n    _remote_host {{\n        address\t\t\tipv4 {}:{};\n    }}\n",
-            f.host(peer).address,
+            f.host(peer).drbd_address(),
             resource.port
         );
     }
@@ -495,7 +495,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
     if connected.is_some() {
         out += &format!(
             "        address\t\t\tipv4 {}:{};\n",
-            f.host(host).address,
+            f.host(host).drbd_address(),
             resource.port
         );
     }
@@ -557,7 +557,7 @@ fn show83(f: &Fleet, host: &str, resource: &Resource) -> String {
         let address = |h: &str| {
             format!(
                 "\taddress\t\t\tipv4 {}:{};\n}}\n",
-                f.host(h).address,
+                f.host(h).drbd_address(),
                 resource.port
             )
         };
@@ -584,8 +584,8 @@ fn show_json(f: &Fleet, host: &str, resource: &Resource) -> String {
             }
             net.insert("_name".into(), Value::String(peer.clone()));
             let mut connection = serde_json::json!({
-                "path": { "_this_host": format!("ipv4 {}:{}", f.host(host).address, resource.port),
-                          "_remote_host": format!("ipv4 {}:{}", f.host(peer).address, resource.port) },
+                "path": { "_this_host": format!("ipv4 {}:{}", f.host(host).drbd_address(), resource.port),
+                          "_remote_host": format!("ipv4 {}:{}", f.host(peer).drbd_address(), resource.port) },
                 "net": net, "volumes": [], "_peer_node_id": resource.on.get(peer).map_or(0, |r| r.node_id) });
             if link.state == Connection::StandAlone {
                 connection["_is_standalone"] = Value::Bool(true);

@@ -14,6 +14,7 @@ pub mod fence_agents;
 pub mod misc;
 pub mod net_files;
 pub mod pacemaker;
+pub mod qdevice;
 mod send_stream;
 pub mod ssh;
 mod volumes;
@@ -145,7 +146,9 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {
             Some(ssh::as_process(ctx, ctx.host, argv, None))
         }
-        other => volumes::run(ctx, other, &args).or_else(|| misc::run(ctx, other, &args)),
+        other => volumes::run(ctx, other, &args)
+            .or_else(|| qdevice::run(ctx, other, &args))
+            .or_else(|| misc::run(ctx, other, &args)),
     }
 }
 

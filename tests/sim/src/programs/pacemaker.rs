@@ -12,12 +12,14 @@ const ATTRIBUTES: &str = "/var/lib/pacemaker/nodes.xml";
 /// One line `HOST STATE` for each node, the same on all hosts.
 const STATES: &str = "/var/lib/pacemaker/states";
 const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
-const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
+const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
+pub(super) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 /// `lost` is not fenced yet, `unfenceable` has a fence that failed, `left` has stopped Pacemaker,
 /// and `rejoined` is online with a fence still in the history. `unseen` has not been up since the
 /// others have started, which leaves a pair without a quorum.
-const NODE_STATES: [&str; 7] = [
+/// `early` is back before its fence has ended.
+const NODE_STATES: [&str; 8] = [
     "online",
     "lost",
     "unfenceable",
@@ -25,13 +27,20 @@ const NODE_STATES: [&str; 7] = [
     "left",
     "rejoined",
     "unseen",
+    "early",
 ];
 
 /// Installs the packages on all hosts, and a power table with their BMCs.
 pub fn install(lab: &Lab) {
     super::fence_agents::write_power_tables(lab);
     for host in hosts(lab) {
-        for program in ["corosync", "pacemakerd", "crm_mon", "sbd"] {
+        for program in [
+            "corosync",
+            "pacemakerd",
+            "crm_mon",
+            "sbd",
+            "corosync-qdevice",
+        ] {
             lab.put(&host, &format!("/usr/sbin/{program}"), "");
         }
         lab.put(&host, COROSYNC_CONF, "node {\nring0_addr: 127.0.0.1\n}\n");
@@ -91,7 +100,16 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             set_state(lab, host, if was_fenced { "rejoined" } else { "online" }).ok()?;
         }
         ("systemctl", ["stop", "pacemaker"]) => set_state(lab, host, "left").ok()?,
-        ("systemctl" | "modprobe" | "mkdir" | "ln", _) => {}
+        ("systemctl", ["enable", .., "sbd"]) => lab.put(host, SBD_LINK, ""),
+        ("systemctl", ["disable", .., "sbd"]) => {
+            lab.with(|f| f.host_mut(host).files.remove(SBD_LINK))
+        }
+        ("modprobe", ["xen_wdt"]) => {
+            lab.put(host, "/dev/watchdog", "");
+            lab.put(host, "/sys/class/watchdog/watchdog0/identity", "xen_wdt\n");
+        }
+        ("mkdir", [.., folder]) => lab.put(host, &format!("{folder}/.keep"), ""),
+        ("systemctl" | "modprobe" | "ln", _) => {}
         _ if is_stopped => return Some(Printed::fail(102, "Connection to the cluster failed\n")),
         ("crm_mon", _) => {
             return Some(Printed::ok(
@@ -138,7 +156,7 @@ fn view(lab: &Lab, host: &str) -> String {
     let (mut nodes, mut resources, mut history) = (String::new(), String::new(), String::new());
     let mut votes = 0;
     for (node, state) in &states {
-        let is_online = matches!(state.as_str(), "online" | "rejoined");
+        let is_online = matches!(state.as_str(), "online" | "rejoined" | "early");
         let is_unclean = matches!(state.as_str(), "lost" | "unfenceable");
         votes += usize::from(is_online);
         nodes += &format!(
@@ -152,6 +170,7 @@ fn view(lab: &Lab, host: &str) -> String {
         let status = match state.as_str() {
             "fenced" | "rejoined" => "success",
             "unfenceable" => "failed",
+            "early" => "pending",
             _ => continue,
         };
         history += &format!(r#"<fence_event action="off" target="{node}" status="{status}"/>"#);

@@ -2,7 +2,7 @@
 
 use crate::Lab;
 use crate::model::net_options::Net;
-use crate::model::{Conf, Fleet, Replica};
+use crate::model::{Conf, Fleet, Host, Replica};
 use xen_drbd::core::drbd::{Fencing, Protocol};
 
 /// False: it is no such line.
@@ -15,6 +15,10 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["on-no-quorum", resource, "io-error"] => {
             lab.configure(resource, |conf| conf.fails_without_quorum = true);
         }
+        ["drbd-network"] => {
+            lab.with(|fleet| fleet.hosts.values_mut().for_each(Host::add_drbd_network))
+        }
+        ["qnetd", host] => crate::programs::qdevice::install_qnetd(lab, host),
         ["floating", resource] => lab.configure(resource, |conf| conf.is_floating = true),
         ["corrupt", resource, host, kib] => {
             let kib = kib.parse().map_err(|_| "KiB are expected")?;

@@ -1,0 +1,77 @@
+//! Sets up corosync-qdevice on this host, or takes it away.
+//!
+//! Each host has a certificate of its own, so no private key leaves it.
+
+use super::local::{delete, exists, file_error, make_folder, run, write, write_drop_in};
+use crate::core::message::Message;
+use crate::system::System;
+use std::path::Path;
+
+const CERTUTIL: &str = "corosync-qdevice-net-certutil";
+const FOLDER: &str = "/etc/corosync/qdevice/net";
+const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
+const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
+/// The tool writes this when it has imported the certificate.
+const EXPORTED: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
+const INCOMING: &str = "/etc/corosync/qdevice/net/incoming.crt";
+const DROP_IN: &str = "/etc/systemd/system/pacemaker.service.d/xen-drbd-qdevice.conf";
+
+pub(super) fn has_certificate(system: &dyn System) -> bool {
+    exists(system, EXPORTED)
+}
+
+/// Begins a new database that trusts this authority, and returns what that has to sign.
+pub(super) fn request_certificate(
+    system: &dyn System,
+    authority: &str,
+    cluster_name: &str,
+) -> Result<Vec<u8>, Message> {
+    remove_database(system)?;
+    make_folder(system, FOLDER)?;
+    import(system, "-i", authority.as_bytes())?;
+    run(system, CERTUTIL, &["-r", "-n", cluster_name])?;
+    system.read(Path::new(REQUEST)).map_err(file_error(REQUEST))
+}
+
+pub(super) fn import_certificate(system: &dyn System, certificate: &[u8]) -> Result<(), Message> {
+    import(system, "-M", certificate)?;
+    // The tool's exit code is 0 whatever has happened.
+    system
+        .access(Path::new(EXPORTED))
+        .map(drop)
+        .map_err(file_error(EXPORTED))
+}
+
+fn import(system: &dyn System, operation: &str, certificate: &[u8]) -> Result<(), Message> {
+    write(system, INCOMING, certificate)?;
+    run(
+        system,
+        CERTUTIL,
+        &[operation, "-c", &system.real_path(INCOMING)],
+    )?;
+    delete(system, INCOMING)
+}
+
+pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
+    // A host that is alone has a quorum only while this runs.
+    let order = "[Unit]\nWants=corosync-qdevice.service\nAfter=corosync-qdevice.service\n";
+    write_drop_in(system, DROP_IN, order)?;
+    run(system, "systemctl", &["enable", "corosync-qdevice"])
+}
+
+pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
+    if !exists(system, DROP_IN) {
+        return Ok(());
+    }
+    run(system, "systemctl", &["disable", "corosync-qdevice"])?;
+    remove_database(system)?;
+    delete(system, DROP_IN)
+}
+
+fn remove_database(system: &dyn System) -> Result<(), Message> {
+    delete(system, EXPORTED)?;
+    for name in system.list(Path::new(DATABASE)).unwrap_or_default() {
+        delete(system, &format!("{DATABASE}/{name}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,69 @@
+//! Sets up sbd and its watchdog on this host, or takes them away.
+
+use super::local::{delete, read, run, write, write_drop_in};
+use crate::core::cluster::watchdog::{
+    MODULES_FILE, SBD_SETTINGS, START_DELAY_SECONDS, SbdSettings, XEN_DRIVER,
+};
+use crate::core::message::Message;
+use crate::host::observe::cluster_installation::{
+    is_sbd_running, uses_sbd_without_disk, watchdog_device,
+};
+use crate::msg;
+use crate::system::System;
+
+const DROP_IN: &str = "/etc/systemd/system/sbd.service.d/xen-drbd.conf";
+
+/// Makes sure that there is a device, now and after a boot.
+pub(super) fn prepare_device(system: &dyn System) -> Result<(), Message> {
+    if !watchdog_device(system).exists {
+        run(system, "modprobe", &[XEN_DRIVER])?;
+    }
+    let device = watchdog_device(system);
+    if !device.exists {
+        return Err(msg!(
+            "{} is no watchdog; see SBD_WATCHDOG_DEV in {}",
+            device.path,
+            SBD_SETTINGS
+        ));
+    }
+    let driver = device.driver.as_deref().unwrap_or(XEN_DRIVER);
+    write(system, MODULES_FILE, format!("{driver}\n").as_bytes())
+}
+
+pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
+    // The delay counts towards systemd's limit.
+    let limit = format!("[Service]\nTimeoutStartSec={}\n", 2 * START_DELAY_SECONDS);
+    write_drop_in(system, DROP_IN, &limit)?;
+    run(system, "systemctl", &["enable", "sbd"])
+}
+
+pub(super) fn write_times(system: &dyn System, start_delay: u32) -> Result<(), Message> {
+    let before = read(system, SBD_SETTINGS)?.unwrap_or_default();
+    let settings = SbdSettings(String::from_utf8_lossy(&before).into_owned());
+    write(
+        system,
+        SBD_SETTINGS,
+        settings.with_our_times(start_delay).as_bytes(),
+    )
+}
+
+/// In a pair without a qdevice, sbd resets this host seconds after the other has stopped Corosync,
+/// even without Pacemaker. Its unit refuses a stop, but SIGTERM disarms the watchdog and ends it.
+pub(super) fn end_stray_sbd(system: &dyn System) -> Result<(), Message> {
+    if is_sbd_running(system) && uses_sbd_without_disk(system) {
+        run(system, "systemctl", &["kill", "--kill-who=main", "sbd"])?;
+    }
+    Ok(())
+}
+
+pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
+    if uses_sbd_without_disk(system) {
+        run(system, "systemctl", &["disable", "sbd"])?;
+    }
+    // Without the longer limit, an sbd that is enabled later would not start.
+    if read(system, DROP_IN)?.is_some() {
+        write_times(system, 0)?;
+    }
+    delete(system, DROP_IN)?;
+    delete(system, MODULES_FILE)
+}

@@ -1,0 +1,72 @@
+//! sbd and its watchdog device: what a host has, and what it should have.
+
+use crate::core::settings::shell_value;
+use serde::{Deserialize, Serialize};
+
+pub(crate) const SBD_SETTINGS: &str = "/etc/default/sbd";
+
+/// Loads the watchdog's driver at boot. Without a device, sbd and Pacemaker do not start.
+pub(crate) const MODULES_FILE: &str = "/etc/modules-load.d/xen-drbd.conf";
+
+/// With this driver, Xen itself resets the machine.
+pub(crate) const XEN_DRIVER: &str = "xen_wdt";
+
+/// How long sbd may not feed the watchdog.
+pub(crate) const WATCHDOG_SECONDS: u32 = 20;
+
+/// How long a host that has booted keeps out of Pacemaker. If it joined before its fence had ended,
+/// it would be reset again. That takes the time to notice, a silent switch, and the watchdog's wait.
+pub(crate) const START_DELAY_SECONDS: u32 = 90;
+
+/// The device that sbd opens.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WatchdogDevice {
+    pub path: String,
+    pub exists: bool,
+    /// Its kernel module, if sysfs tells.
+    pub driver: Option<String>,
+}
+
+/// The text of [`SBD_SETTINGS`].
+pub(crate) struct SbdSettings(pub String);
+
+impl SbdSettings {
+    pub(crate) fn has_disk(&self) -> bool {
+        shell_value(&self.0, "SBD_DEVICE").is_some_and(|devices| devices.contains('/'))
+    }
+
+    pub(crate) fn device(&self) -> &str {
+        let named = shell_value(&self.0, "SBD_WATCHDOG_DEV").filter(|path| !path.is_empty());
+        named.unwrap_or("/dev/watchdog")
+    }
+
+    pub(crate) fn has_our_times(&self) -> bool {
+        times(START_DELAY_SECONDS)
+            .iter()
+            .all(|(name, value)| shell_value(&self.0, name) == Some(&value.to_string()))
+    }
+
+    pub(crate) fn with_our_times(&self, start_delay: u32) -> String {
+        let times = times(start_delay);
+        let mut text = String::new();
+        for line in self.0.lines() {
+            if times
+                .iter()
+                .all(|(name, _)| shell_value(line, name).is_none())
+            {
+                text += &format!("{line}\n");
+            }
+        }
+        for (name, value) in times {
+            text += &format!("{name}={value}\n");
+        }
+        text
+    }
+}
+
+fn times(start_delay: u32) -> [(&'static str, u32); 2] {
+    [
+        ("SBD_WATCHDOG_TIMEOUT", WATCHDOG_SECONDS),
+        ("SBD_DELAY_START", start_delay),
+    ]
+}

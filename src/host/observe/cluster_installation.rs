@@ -1,0 +1,93 @@
+//! Reads what `setup ALL --cluster` has installed here: its files, sbd, the watchdog and the qdevice.
+
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS};
+use crate::core::cluster::installation::{Installation, QdeviceReport};
+use crate::core::cluster::watchdog::{
+    MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
+};
+use crate::host::observe::cluster_status::run_tool;
+use crate::system::System;
+use std::path::Path;
+
+/// Debian makes this link when sbd is installed.
+const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
+const SBD_PID: &str = "/run/sbd.pid";
+const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
+
+pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Installation {
+    Installation {
+        is_outdated: is_outdated(system, config),
+        has_stray_sbd: !config.has_watchdog && uses_sbd_without_disk(system),
+        lacks_watchdog_device: config.has_watchdog && !watchdog_device(system).exists,
+        qdevice: config.qdevice.as_ref().map(|qdevice| QdeviceReport {
+            host: qdevice.host.clone(),
+            is_connected: is_qdevice_connected(system),
+        }),
+    }
+}
+
+/// Whether repeating the set-up would change the configuration of this host.
+fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
+    if text_of(system, COROSYNC_CONF) != config.corosync_conf() {
+        return true;
+    }
+    if !config.has_watchdog {
+        return false;
+    }
+    let cib = text_of(system, CIB);
+    !(sbd_settings(system).has_our_times()
+        && exists(system, SBD_LINK)
+        && exists(system, MODULES_FILE)
+        && FENCING_LEVELS.iter().all(|(id, _)| cib.contains(id)))
+}
+
+pub(crate) fn sbd_settings(system: &dyn System) -> SbdSettings {
+    SbdSettings(text_of(system, SBD_SETTINGS))
+}
+
+pub(crate) fn is_sbd_running(system: &dyn System) -> bool {
+    exists(system, SBD_PID)
+}
+
+/// With a disk, sbd is somebody else's work.
+pub(crate) fn uses_sbd_without_disk(system: &dyn System) -> bool {
+    (exists(system, SBD_LINK) || is_sbd_running(system)) && !sbd_settings(system).has_disk()
+}
+
+pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
+    let path = sbd_settings(system).device().to_string();
+    let name = match path.trim_start_matches("/dev/") {
+        "watchdog" => "watchdog0",
+        name => name,
+    };
+    let folder = format!("/sys/class/watchdog/{name}");
+    let driver = if text_of(system, &format!("{folder}/identity")).trim() == XEN_DRIVER {
+        Some(XEN_DRIVER.to_string())
+    } else {
+        let module = system.resolve(Path::new(&format!("{folder}/device/driver/module")));
+        module
+            .ok()
+            .and_then(|path| Some(path.rsplit_once('/')?.1.to_string()))
+    };
+    WatchdogDevice {
+        // With /dev/null, sbd runs without a watchdog.
+        exists: path != "/dev/null" && exists(system, &path),
+        path,
+        driver,
+    }
+}
+
+pub(crate) fn is_qdevice_connected(system: &dyn System) -> bool {
+    let shown = run_tool(system, "corosync-qdevice-tool", &["-s"]).unwrap_or_default();
+    shown
+        .lines()
+        .any(|line| line.split_whitespace().eq(["State:", "Connected"]))
+}
+
+fn text_of(system: &dyn System, path: &str) -> String {
+    String::from_utf8_lossy(&system.read(Path::new(path)).unwrap_or_default()).into_owned()
+}
+
+fn exists(system: &dyn System, path: &str) -> bool {
+    system.access(Path::new(path)).is_ok()
+}

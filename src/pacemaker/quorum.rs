@@ -1,0 +1,48 @@
+//! What a host with a watchdog does when the cluster splits.
+
+use super::OcfExit;
+use crate::core::cluster::qdevice;
+use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
+use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_status, hostname};
+use crate::host::store::fences;
+use crate::system::System;
+use std::time::Duration;
+
+/// The heuristic of the qdevice.
+pub(super) fn should_survive(system: &dyn System) -> OcfExit {
+    let (Ok(us), Some(config)) = (hostname::host(system), cluster_status::our_config(system))
+    else {
+        return OcfExit::Failed;
+    };
+    // A host that was reset must not take the vote from the survivor, which keeps it in a tie.
+    if !fences::has_joined_since_boot(system) {
+        return OcfExit::Failed;
+    }
+    let wins_ties = config
+        .members
+        .first()
+        .is_some_and(|it| it.name.same_host(&us));
+    let drbd = drbd_state(system, &us);
+    if drbd.read_errors.is_empty()
+        && qdevice::should_survive(&drbd.replicas, &drbd.conf.resources, wins_ties)
+    {
+        OcfExit::Success
+    } else {
+        OcfExit::Failed
+    }
+}
+
+/// Holds up the stop of our resource while the others may be counting on this host's reset. Once
+/// Pacemaker has stopped cleanly, sbd resets nothing, although the domUs still run.
+pub(super) fn wait_while_cut_off(system: &dyn System) {
+    if !cluster_status::our_config(system).is_some_and(|config| config.has_watchdog) {
+        return;
+    }
+    let until = system.clock() + Duration::from_secs(2 * u64::from(WATCHDOG_SECONDS));
+    while system.clock() < until
+        && cluster_status::status(system).is_none_or(|status| status.is_cut_off())
+    {
+        system.sleep_uninterrupted(Duration::from_secs(2));
+    }
+}
