@@ -3,9 +3,9 @@
 
 export ROOTS="$dir/hosts/hosts"
 
-# Simulated hosts with Pacemaker's packages and a power table, and no cluster yet. $1: the lab's preset.
+# Simulated hosts with Pacemaker's packages and a power table, and no cluster yet. $1: the lab's preset, and further options.
 fleet() {
-	"$built/examples/lab" --tool "$built/xen-drbd" new "$dir/hosts" --pace 0.1 --pacemaker --preset "$1" >/dev/null
+	"$built/examples/lab" --tool "$built/xen-drbd" new "$dir/hosts" --pace 0.1 --pacemaker --preset "$@" >/dev/null
 	NODES=$(cd "$ROOTS" && echo *)
 	export NODES
 	for node in $NODES; do equip "$node"; done
@@ -17,11 +17,14 @@ equip() {
 	root=$ROOTS/$1/root
 	mkdir -p "$root/usr/sbin" "$root/etc/corosync"
 	touch "$root/usr/sbin/corosync" "$root/usr/sbin/pacemakerd" "$root/usr/sbin/crm_mon"
+	mkdir -p "$root/dev" "$root/etc/default" "$root/etc/modules-load.d"
+	touch "$root/usr/sbin/sbd" "$root/usr/sbin/corosync-qdevice" "$root/dev/watchdog"
+	cp "$CLUSTER_DIR/sys/etc/default/sbd" "$root/etc/default"
 	printf 'nodelist {\nnode {\nring0_addr: 127.0.0.1\n}\n}\n' >"$root/etc/corosync/corosync.conf"
 	for other in $NODES; do echo "$other fence_plug plug=$other"; done >"$root/etc/xen/power-tab.txt"
 	chmod 600 "$root/etc/xen/power-tab.txt"
 	# The lab's ssh stays in the namespaces of its caller, so these go to the right host by themselves.
-	for tool in crm_mon cibadmin crm_attribute crm_node stonith_admin; do
+	for tool in crm_mon cibadmin crm_attribute crm_node stonith_admin corosync-qdevice-tool corosync-qdevice-net-certutil; do
 		wrap "$ROOTS/$1/bin/$tool" "run $1 /usr/sbin/$tool"
 	done
 }
@@ -38,9 +41,65 @@ wrap() {
 
 # The same with the cluster, as the manual has it.
 watched_fleet() {
-	fleet "$1"
-	succeeds $a xen-migrate setup ALL --cluster --install
+	fleet "$@"
+	set_up
+}
+
+set_up() {
+	succeeds $a xen-migrate setup ALL --cluster --install "$@"
 	is_ready_on $a
+}
+
+# A pair with two networks, a qdevice, and no switch.
+qdevice_fleet() {
+	fleet pair --drbd-network
+	rm "$ROOTS"/*/root/etc/xen/power-tab.txt
+	offer_qnetd
+	set_up --qdevice 192.0.2.101
+}
+
+# Boots qnetd-1, and leads the ssh of dom0-alpha to both such machines.
+offer_qnetd() {
+	qnetd_boots qnetd-1
+	wrap "$dir/run-on" run
+	mkdir "$ROOTS/$a/true"
+	mv "$ROOTS/$a/bin/ssh" "$ROOTS/$a/true"
+	cat >"$ROOTS/$a/bin/ssh" <<-END
+		#!/bin/sh
+		for word; do host=\${command:-} command=\$word; done
+		case \$host in 192.0.2.10[12]) exec $dir/run-on "qnetd-\${host#*.10}" sh -c "\$command" ;; esac
+		exec $ROOTS/$a/true/ssh "\$@"
+	END
+	chmod +x "$ROOTS/$a/bin/ssh"
+}
+
+qnetd_boots() {
+	./cluster boot "$1"
+	until_so "$1 serves" ./cluster run "$1" sh -c 'corosync-qnetd-tool -s >/dev/null 2>&1'
+}
+
+# $1: a host that is cut off. Its watchdog resets it before $2 counts it as fenced.
+is_reset_in_time() {
+	until_so "the fence of $1 is complete" has_fenced "$2" "$1"
+	grep -qs "^$1 " "$CLUSTER_DIR/resets" || fail "$1 counts as fenced, and was not reset"
+}
+
+has_fenced() {
+	./cluster run "$1" crm_mon --output-as=xml | grep "<fence_event.* target=\"$2\"" | grep -q 'status="success"'
+}
+
+# $1: 0 for the network of ssh and the qdevice, 1 for DRBD's. Its switch is away for 90 seconds.
+network_is_away() {
+	for node in $NODES; do ./cluster cut "$node" "$1"; done
+	if [ "$1" = 0 ]; then only=ssh; else only=drbd; fi
+	for node in $NODES; do for other in $NODES; do [ "$node" = "$other" ] || lab cut "$node" "$other" --only $only >/dev/null; done; done
+	sleep 90
+	mend_all
+}
+
+mend_all() {
+	for node in $NODES; do [ ! -e "$CLUSTER_DIR/$node/on" ] || ./cluster mend "$node"; done
+	for node in $NODES; do for other in $NODES; do [ "$node" = "$other" ] || lab mend "$node" "$other" >/dev/null; done; done
 }
 
 # $1: a host. The rest: a command there.
@@ -108,8 +167,7 @@ has_no_resync() {
 all_is_well() {
 	lab plan clear
 	rm -f "$CLUSTER_DIR/plugs-are-dead"
-	for node in $NODES; do [ ! -e "$CLUSTER_DIR/$node/on" ] || ./cluster mend "$node"; done
-	for node in $NODES; do for other in $NODES; do [ "$node" = "$other" ] || lab mend "$node" "$other" >/dev/null; done; done
+	mend_all
 	for node in $NODES; do [ -e "$CLUSTER_DIR/$node/on" ] || boots "$node"; done
 	./cluster up
 	for node in $NODES; do ./cluster systemctl "$node" start pacemaker; done
