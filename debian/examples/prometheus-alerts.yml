@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "No standby could start {{ $labels.domu }} if its host died"
           fix: xen-migrate status --fleet
+      - alert: XenClusterNotReady
+        expr: xen_drbd_cluster_ready == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} is not ready for a host's death"
+          fix: xen-migrate status --fleet
       - alert: XenResyncStalled
         expr: xen_drbd_domu{drbd="resync stalled"} == 1
         for: 5m

@@ -11,12 +11,12 @@
 use crate::core::autostart::boot_state::BootState;
 use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal};
+use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal};
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::hostname;
+use crate::host::observe::{cluster_status, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
@@ -36,6 +36,11 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
         latest_migration: last_migration::read(system),
         domus: status.as_ref().map(domus),
         rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
+        is_cluster_ready: status
+            .as_ref()
+            .map(|it| &it.fleet)
+            .filter(|it| it.has_cluster())
+            .map(Fleet::is_cluster_ready),
         now: Moment::from(system.now()),
     };
     context.console.say(To::Machine, input.text().trim_end());
@@ -44,9 +49,11 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
 
 fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     let host_state = inspect_host(context).ok()?;
+    let cluster = cluster_status::report(context.system, &host_state.host, &host_state.drbd);
     // Without names, the status has all domUs.
     let mut status = LocalStatus::from_host_state(context, host_state, &[]).ok()?;
     status.add_capacity(context.system);
+    status.fleet.here.cluster = cluster;
     Some(status)
 }
 
@@ -102,6 +109,8 @@ struct MetricsInput {
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
     rehearsal: Rehearsal,
+    /// `None` without a cluster.
+    is_cluster_ready: Option<bool>,
     now: Moment,
 }
 
@@ -137,6 +146,13 @@ impl MetricsInput {
             write_latest_migration(&mut output, latest_migration);
         }
         self.write_domus(&mut output);
+        if let Some(is_ready) = self.is_cluster_ready {
+            output.unlabelled_metric(
+                "xen_drbd_cluster_ready",
+                "1 if the cluster would fence a dead host and fail it over, as far as this host can tell.",
+                u64::from(is_ready),
+            );
+        }
         output.0
     }
 
@@ -469,6 +485,7 @@ mod tests {
                 latest_migration: None,
                 domus: None,
                 rehearsal: Rehearsal::default(),
+                is_cluster_ready: None,
                 now: Moment(0),
             }
             .text(),

@@ -8,6 +8,7 @@
 //!
 //! [`shell_value`] reads one value from such a file of another program, such as `xendomains`.
 
+use crate::core::advice::Advice;
 use crate::core::file_error::{Fault, quoted};
 use crate::core::message::Message;
 use crate::core::pause::MaxPause;
@@ -23,8 +24,10 @@ const LONGEST_PAUSE_BETWEEN_STARTS: Duration = Duration::from_secs(300);
 /// overflow the clock.
 pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
-/// The name of the setting behind [`HostSettings::accepts_low_memory`].
+// The settings by which the operator accepts a risk.
 pub(crate) const ACCEPT_LOW_MEMORY: &str = "ACCEPT_LOW_MEMORY";
+pub(crate) const ACCEPT_BMC_ONLY: &str = "ACCEPT_BMC_ONLY";
+pub(crate) const ACCEPT_ONE_NETWORK: &str = "ACCEPT_ONE_NETWORK";
 
 /// The quotation marks around a value, including those that word processors and web pages make of
 /// them.
@@ -47,6 +50,10 @@ pub(crate) struct HostSettings {
     pub max_pause: Option<MaxPause>,
     /// The operator accepts that, if a host dies, the others lack the memory for all its domUs.
     pub accepts_low_memory: bool,
+    /// Likewise, that no switch confirms a power failure.
+    pub accepts_bmc_only: bool,
+    /// Likewise, that the watchdogs reset all hosts when their only network fails.
+    pub accepts_one_network: bool,
     /// The pause between the starts of two domUs.
     pub pause_between_starts: Duration,
     /// The deadline of the evacuation at shutdown.
@@ -81,7 +88,14 @@ impl SettingsFile {
 
     fn setting_names(self) -> &'static [&'static str] {
         match self {
-            SettingsFile::Migrate => &["BWLIMIT", "COMPRESS", "MAX_PAUSE", ACCEPT_LOW_MEMORY],
+            SettingsFile::Migrate => &[
+                "BWLIMIT",
+                "COMPRESS",
+                "MAX_PAUSE",
+                ACCEPT_LOW_MEMORY,
+                ACCEPT_BMC_ONLY,
+                ACCEPT_ONE_NETWORK,
+            ],
             SettingsFile::Autostart => &["PAUSE"],
             SettingsFile::Evacuation => &["DEADLINE", "WAIT"],
         }
@@ -149,6 +163,8 @@ impl HostSettings {
             "MAX_PAUSE" if value.is_empty() => self.max_pause = None,
             "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
             ACCEPT_LOW_MEMORY => self.accepts_low_memory = yes_or_no(value)?,
+            ACCEPT_BMC_ONLY => self.accepts_bmc_only = yes_or_no(value)?,
+            ACCEPT_ONE_NETWORK => self.accepts_one_network = yes_or_no(value)?,
             "PAUSE" => {
                 self.pause_between_starts =
                     parse_pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
@@ -183,6 +199,14 @@ impl Assignment<'_> {
             value_column: column(line, value),
         })
     }
+}
+
+/// How to end a warning with one of the `ACCEPT_` settings.
+pub(crate) fn advice_to_accept(setting: &str) -> Advice {
+    let path = SettingsFile::Migrate.path();
+    // Begin with a newline, in case the file does not end with one.
+    let command = format!("printf '\\n{setting}=yes\\n' >> {path}");
+    Advice::If(msg!("that is acceptable"), command)
 }
 
 /// The value of the last `NAME=value` in the settings of a shell script. Variables in it are not
@@ -298,7 +322,7 @@ mod tests {
             [
                 "1:11: BWLIMIT is `50`, expected e.g. 50M or 400Mbit",
                 "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE or \
-                 ACCEPT_LOW_MEMORY",
+                 ACCEPT_LOW_MEMORY or ACCEPT_BMC_ONLY or ACCEPT_ONE_NETWORK",
                 "4:1: PAUSE belongs in /etc/default/xen-drbd-auto",
             ]
         );

@@ -4,6 +4,7 @@
 //! configuration, and only a switch that was read again and says "off" completes a fence.
 
 use crate::core::cluster::lead::Attempt;
+use crate::core::cluster::switch_check::WayCheck;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -12,6 +13,7 @@ use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::failed_fences;
+use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::power::guard::{self, Guard};
 use crate::power::{self, Outcome};
@@ -54,7 +56,7 @@ fn perform(context: Context<'_>, action: Option<&str>) -> CommandResult<i32> {
 
     match action.or(option("action")).unwrap_or_default() {
         "metadata" => context.console.say(To::Machine, META_DATA.trim_end()),
-        // A device that has failed would fence nobody. `check` asks the switches.
+        // A device that has failed would fence nobody. The resource `hosts` asks the switches.
         "monitor" | "validate-all" => {}
         "list" => list(context)?,
         "status" => return status(context, &target()?),
@@ -127,8 +129,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let has_silent_switch = !guard.read(&to_read).iter().all(WayReading::has_answered);
     let answered_at = system.clock();
     let mut readings = guard.read(&ways);
-    // Nobody can be asked here. But `setup` has refused a switch that was off while its host was up.
     if has_power(&readings) == Some(false) {
+        check_off_is_credible(system, host, &readings)?;
         system.log(&format!("{host} is off already"));
         return Ok(());
     }
@@ -164,6 +166,28 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     }
 }
 
+/// Nobody can be asked here, so a switch that is off already is believed, unless it was off while
+/// its host was up.
+fn check_off_is_credible(
+    system: &dyn System,
+    host: &HostName,
+    readings: &[WayReading<'_>],
+) -> CommandResult<()> {
+    let checks = SwitchChecks::read(system);
+    let mut reasons = Vec::new();
+    for WayReading { way, .. } in readings.iter().filter(|it| it.is_off()) {
+        if !checks.of(way).is_some_and(WayCheck::is_of_other_machine) {
+            return Ok(());
+        }
+        reasons.push(msg!(
+            "{} was off already while {} was up.",
+            way.to_string(),
+            host
+        ));
+    }
+    Err(unconfirmed(host, reasons))
+}
+
 /// Gives up as soon as the host is back, because the cluster does nothing else during a fence.
 fn wait_while_lost(system: &dyn System, host: &HostName, until: Duration) -> CommandResult<()> {
     // No look is so late that it could delay the order.
@@ -175,7 +199,7 @@ fn wait_while_lost(system: &dyn System, host: &HostName, until: Duration) -> Com
     Ok(())
 }
 
-fn unconfirmed(host: &HostName, mut reasons: Vec<Message>) -> Failure {
-    reasons.insert(0, msg!("No switch confirms that {} is off.", host));
-    failed(Message::join(reasons, "\n"))
+fn unconfirmed(host: &HostName, reasons: Vec<Message>) -> Failure {
+    let what = msg!("No switch confirms that {} is off.", host);
+    failed(Message::join([what, Message::join(reasons, "; ")], " "))
 }

@@ -4,7 +4,7 @@
 //! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
 //! and in the end by a fence.
 
-use super::{OcfExit, after_fence, old_data, quorum, stalled_writes};
+use super::{OcfExit, after_fence, old_data, quorum, stalled_writes, switches};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
@@ -15,6 +15,7 @@ use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::fences;
 use crate::msg;
+use crate::power;
 use crate::system::To;
 
 const META_DATA: &str = include_str!("hosts-meta-data.xml");
@@ -48,6 +49,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "notify" if is_after_stop(context) => after_fence::spawn(context),
         "notify" => Ok(()),
         after_fence::ACTION => after_fence::run(context),
+        switches::ACTION => power::checks::ask_due(system),
         _ => return OcfExit::NoSuchAction as i32,
     };
     if let Err(why) = result {
@@ -78,6 +80,8 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
             fences::save(system, &[])?;
         }
     }
+
+    switches::monitor(context, &us, &status);
 
     let Some(own_node) = status.node(&us) else {
         return Ok(());

@@ -22,6 +22,7 @@ mod quorum;
 mod stalled_writes;
 mod start;
 mod stop;
+mod switches;
 
 use crate::cli::common::Verbosity;
 use crate::core::exit::{CommandResult, Exit};

@@ -3,6 +3,7 @@
 //! Only a switch that was on, is asked again and says "off" is a proof. What an agent says of its
 //! own work is none.
 
+pub(crate) mod checks;
 pub(crate) mod command;
 pub(crate) mod guard;
 

@@ -46,6 +46,11 @@ fn cluster(fleet: &Fleet, report: &ProblemReport) -> Message {
         msg!("Cluster: would not survive another death")
     } else if !report.problems.is_empty() {
         msg!("Cluster: running, but see the problems above")
+    } else if let Some(limit) = fleet.layout_limit() {
+        msg!(
+            "Cluster: ready to fail over by itself, except {}",
+            limit.event
+        )
     } else {
         msg!("Cluster: ready to fail over by itself")
     }

@@ -316,6 +316,18 @@ impl<'a> FleetSetup<'a> {
         reports
     }
 
+    /// The same for one host alone.
+    pub(super) fn on_host(&mut self, position: usize, step: impl Fn() -> SetupStep) -> StepReport {
+        let mut alone = FleetSetup {
+            hosts: vec![self.hosts.remove(position)],
+            ..*self
+        };
+        let report = alone.on_each_host(|_| step()).remove(0);
+        self.hosts.insert(position, alone.hosts.remove(0));
+        self.has_problems = alone.has_problems;
+        report
+    }
+
     fn print_problems(&mut self, host: &HostName, report: &StepReport) {
         for problem in &report.problems {
             self.print_problem(host, problem.clone());

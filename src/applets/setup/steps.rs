@@ -18,6 +18,7 @@ use super::key;
 use super::way_back::{authorized_keys_path, plain_key};
 use crate::cli::common::Verbosity;
 use crate::core::cluster::qdevice::Guest;
+use crate::core::cluster::readiness::Readiness;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::{key_line, with_fleet_key};
@@ -55,6 +56,8 @@ pub(super) enum SetupStep {
     },
     /// Try these hosts, and send the lists.
     Test(Vec<HostName>),
+    /// Ask the switches for these hosts.
+    AskSwitches(Vec<HostName>),
     Cluster(ClusterStep),
 }
 
@@ -78,6 +81,7 @@ pub(super) struct StepReport {
     pub public_key: String,
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
+    pub readiness: Option<Readiness>,
     pub cluster: Option<MemberFacts>,
     pub guests: Vec<Guest>,
     pub certificate_request: Vec<u8>,
@@ -121,6 +125,10 @@ fn try_step(
             Ok(())
         }
         SetupStep::Test(hosts) => test(context, hosts, report),
+        SetupStep::AskSwitches(hosts) => {
+            report.readiness = Some(cluster::switches::ask_here(system, &us, hosts)?);
+            Ok(())
+        }
         SetupStep::Cluster(step) => cluster::steps::perform(system, &us, step, report),
     }
 }

@@ -95,6 +95,10 @@ impl ClusterConfig {
             .collect()
     }
 
+    pub(crate) fn has_one_network(&self) -> bool {
+        self.members.iter().any(|it| it.addresses.len() == 1)
+    }
+
     pub(crate) fn has_member(&self, host: &HostName) -> bool {
         has_host(&self.names(), host)
     }

@@ -9,6 +9,7 @@
 //! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
 //! * [`lead`] says how long a fence waits, and [`failed_fence`] why the last one has failed.
 //! * [`watchdog`] and [`qdevice`] are its optional parts, and [`installation`] says what a host lacks.
+//! * [`readiness`] is what a host has checked, and [`switch_check`] when it asks its switches.
 //! * [`unattended`] has the rules for a failover without a person.
 
 pub(crate) mod attributes;
@@ -18,11 +19,14 @@ pub mod installation;
 pub(crate) mod lead;
 pub(crate) mod plan;
 pub(crate) mod qdevice;
+pub mod readiness;
 pub mod status;
+pub mod switch_check;
 pub mod unattended;
 pub(crate) mod watchdog;
 
 use crate::core::names::{HostName, ResourceName};
+use readiness::Readiness;
 use serde::{Deserialize, Serialize};
 use status::ClusterStatus;
 use unattended::FenceRecord;
@@ -39,6 +43,8 @@ pub struct ClusterReport {
     pub status: Option<ClusterStatus>,
     /// The hosts for which its power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
+    /// `None` from version 0.5.0.
+    pub readiness: Option<Readiness>,
     /// See [`unattended::is_protected`].
     pub unprotected: Vec<ResourceName>,
     pub fences: Vec<FenceRecord>,

@@ -37,6 +37,8 @@ pub(crate) struct MemberFacts {
     pub online_nodes: Vec<HostName>,
     /// The hosts for which power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
+    /// Version 0.5.0 lacks the step for that.
+    pub can_ask_switches: bool,
     /// The addresses from which it connects to each of the others.
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
     /// The addresses of the others in drbd.conf.

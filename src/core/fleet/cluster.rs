@@ -10,7 +10,6 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
-use crate::core::power::POWER_TAB;
 use crate::msg;
 
 /// What the cluster does about a host that does not answer.
@@ -21,7 +20,7 @@ pub(crate) struct ClusterAdvice {
 }
 
 impl Fleet {
-    fn cluster_reports(&self) -> Vec<(&HostName, &ClusterReport)> {
+    pub(super) fn cluster_reports(&self) -> Vec<(&HostName, &ClusterReport)> {
         let inventories = self.inventories().into_iter();
         inventories
             .filter_map(|it| Some((&it.host, it.cluster.as_ref()?)))
@@ -33,7 +32,7 @@ impl Fleet {
     }
 
     /// The cluster as a host with a quorum sees it.
-    fn cluster_status(&self) -> Option<&ClusterStatus> {
+    pub(super) fn cluster_status(&self) -> Option<&ClusterStatus> {
         let mut reports = self.cluster_reports().into_iter();
         reports.find_map(|(_, report)| report.status.as_ref().filter(|status| status.has_quorum))
     }
@@ -82,19 +81,9 @@ impl Fleet {
             for note in report.installation.problems() {
                 add(host.into(), note);
             }
-            let mut lacking = report.members.clone();
-            lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
-            if !lacking.is_empty() && !report.has_watchdog {
-                let what = msg!(
-                    "it cannot fence {}: {} has no usable switch",
-                    join(lacking, ", "),
-                    POWER_TAB
-                );
-                add(
-                    host.into(),
-                    Note::new(what, [OwnCommand::Check.as_see().on(host)]),
-                );
-            }
+        }
+        for (subject, note) in self.readiness_problems() {
+            add(subject, note);
         }
         problems
     }
@@ -225,7 +214,7 @@ impl Fleet {
         if !self.cluster_would_fence(dead) {
             return Some(self.advice_without_fence(
                 dead,
-                msg!("It had left the cluster, so it is not fenced."),
+                msg!("It was outside the cluster, so it is not fenced."),
             ));
         }
 
@@ -238,6 +227,7 @@ impl Fleet {
             }
             _ => msg!("The cluster is fencing it, and then starts its domUs."),
         })];
+        advice.extend(self.why_fence_has_failed(node));
         advice.extend(self.sentence_of_stalled_domus(dead));
         if node.state == NodeState::Unclean {
             let confirm = format!("stonith_admin --confirm {}", node.name);

@@ -11,7 +11,7 @@ use crate::core::fleet::{Cause, RoomPlan};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::network::LostUplink;
-use crate::core::settings::{ACCEPT_LOW_MEMORY, SettingsFile};
+use crate::core::settings::{ACCEPT_LOW_MEMORY, advice_to_accept};
 use crate::core::standby::selection::SkipReason;
 use crate::core::storage::DiskSnapshot;
 use crate::msg;
@@ -324,14 +324,6 @@ impl MemoryShortage {
             self.needed_mib,
             Message::join(remaining, ", ")
         );
-        Note::new(what, [accept_low_memory()])
+        Note::new(what, [advice_to_accept(ACCEPT_LOW_MEMORY)])
     }
-}
-
-/// The advice for a fleet that cannot hold all of its domUs without one of its hosts.
-fn accept_low_memory() -> Advice {
-    let path = SettingsFile::Migrate.path();
-    // Begin with a newline, in case the file does not end with one.
-    let command = format!("printf '\\n{ACCEPT_LOW_MEMORY}=yes\\n' >> {path}");
-    Advice::If(msg!("that is acceptable"), command)
 }

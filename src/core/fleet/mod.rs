@@ -58,6 +58,7 @@ mod power_off;
 mod problem;
 mod problem_advice;
 mod quorum;
+mod readiness;
 mod recovery;
 mod rehearsal;
 mod rehoming;

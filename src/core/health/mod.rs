@@ -222,16 +222,18 @@ impl Finding {
     pub(crate) fn of_cluster(fleet: &Fleet) -> Vec<Finding> {
         let mut problems = fleet.cluster_problems();
         problems.extend(fleet.pending_fences());
-        if fleet.has_cluster() && problems.is_empty() {
-            return vec![Finding::ok(
-                Subject::Cluster,
-                "cluster",
-                msg!("it has a quorum, fencing and the handlers"),
-            )];
+        let mut found = Vec::new();
+        for problem in problems {
+            found.push(Finding::warning(problem.subject, "cluster", problem.note));
         }
-        let warning =
-            |problem: Diagnostic| Finding::warning(problem.subject, "cluster", problem.note);
-        problems.into_iter().map(warning).collect()
+        if fleet.has_cluster() && found.is_empty() {
+            let what = msg!("it has a quorum, fencing and the handlers");
+            found.push(Finding::ok(Subject::Cluster, "cluster", what));
+        }
+        if let Some(limit) = fleet.layout_limit().filter(|it| !it.is_accepted) {
+            found.push(Finding::warning(Subject::Cluster, "cluster", limit.note));
+        }
+        found
     }
 
     pub(crate) fn is_unmanaged_domain(&self) -> bool {

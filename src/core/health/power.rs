@@ -6,6 +6,7 @@ use crate::core::diagnostic::Subject;
 use crate::core::fleet::Fleet;
 use crate::core::names::{HostName, has_host, unique};
 use crate::core::power::{POWER_TAB, Power, PowerTable, WayReading, has_separate_outlets};
+use crate::core::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::similar::did_you_mean;
 use crate::msg;
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ pub(crate) struct PowerFacts<'a> {
     pub readings: Vec<WayReading<'a>>,
     /// The options of each agent that has listed them.
     pub known_options: BTreeMap<&'a str, Vec<String>>,
+    pub accepts_bmc_only: bool,
     pub fleet: &'a Fleet,
 }
 
@@ -112,17 +114,13 @@ impl PowerFacts<'_> {
                 });
             }
         }
-        if self
-            .table
-            .ways_of(host)
-            .iter()
-            .all(|way| way.needs_power_of_host())
-            && !self.has_watchdog()
-        {
+        // In a cluster, this is a limit of its layout.
+        if self.table.has_only_bmc(host) && !self.accepts_bmc_only && !self.fleet.has_cluster() {
             let what = msg!(
                 "its only switch is a BMC, which dies with the host's power; the failover then needs --reason"
             );
-            found.push(Finding::warning(host, CHECK, what));
+            let note = Note::new(what, [advice_to_accept(ACCEPT_BMC_ONLY)]);
+            found.push(Finding::warning(host, CHECK, note));
         }
         if has_separate_outlets(&self.table.ways_of(host)) {
             let what = msg!(

@@ -51,6 +51,18 @@ pub(crate) fn with_fleet_key(
     Some(changed)
 }
 
+/// Whether the file admits the peer, but does not let it pass commands.
+pub(crate) fn has_only_narrow_key(file: &str, peer: &HostName) -> bool {
+    let mut lines: Vec<&str> = file.lines().collect();
+    lines.retain(|line| {
+        !line.trim_start().starts_with('#')
+            && super::migration_key(line).is_some_and(|(owner, _)| owner.same_host(peer))
+    });
+    let is_narrow =
+        |line: &&str| with_fleet_option(line.as_bytes()).is_some_and(|it| it != line.as_bytes());
+    !lines.is_empty() && lines.iter().all(is_narrow)
+}
+
 /// Puts the option at the end of the forced command. `None` if that is not plainly `migrate2`.
 fn with_fleet_option(line: &[u8]) -> Option<Vec<u8>> {
     // The comment at the end of the line may have any encoding.

@@ -94,6 +94,12 @@ impl PowerTable {
         ways.filter(|way| way.host.same_host(host)).collect()
     }
 
+    /// Whether all its ways would be silent after a power failure.
+    pub(crate) fn has_only_bmc(&self, host: &HostName) -> bool {
+        let ways = self.ways_of(host);
+        !ways.is_empty() && ways.iter().all(|way| way.needs_power_of_host())
+    }
+
     pub(crate) fn hosts(&self) -> Vec<HostName> {
         unique(self.ways.iter().map(|way| way.host.clone()))
     }

@@ -75,7 +75,8 @@ fn inventory_for_status(
     problems.extend(unread_generation_problems(host_state, &inventory.replicas));
     let is_of_all_domus = scope.domus.is_empty();
     if is_of_all_domus {
-        inventory.cluster = cluster_status::report(context.system, &host_state.drbd);
+        inventory.cluster =
+            cluster_status::report(context.system, &host_state.host, &host_state.drbd);
     }
     Ok(Inventory {
         snapshots,

@@ -79,7 +79,11 @@ pub(crate) fn our_config(system: &dyn System) -> Option<ClusterConfig> {
 }
 
 /// `None` if our cluster is not set up here.
-pub(crate) fn report(system: &dyn System, drbd: &DrbdState) -> Option<ClusterReport> {
+pub(crate) fn report(
+    system: &dyn System,
+    us: &HostName,
+    drbd: &DrbdState,
+) -> Option<ClusterReport> {
     let config = our_config(system)?;
     Some(ClusterReport {
         members: config.names(),
@@ -87,6 +91,7 @@ pub(crate) fn report(system: &dyn System, drbd: &DrbdState) -> Option<ClusterRep
         installation: cluster_installation::read(system, &config),
         status: status(system),
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
+        readiness: Some(super::readiness::read(system, us, &config.names())),
         unprotected: unprotected_resources(system, drbd),
         fences: fences::read(system),
     })

@@ -28,5 +28,6 @@ pub(crate) mod login_sessions;
 pub(crate) mod lvm;
 mod pci;
 pub(crate) mod placement;
+pub(crate) mod readiness;
 mod shared_resources;
 mod xendomains;

@@ -31,3 +31,4 @@ pub(crate) mod settings;
 pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;
 pub(crate) mod status_file;
+pub(crate) mod switch_checks;

@@ -1,6 +1,9 @@
 //! The findings that are not about the checked domUs, but about other domUs and about the files of
 //! the hosts. They are looked for only in a check of all domUs.
 
+use crate::core::settings::SettingsFile;
+use crate::host::observe::readiness;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::snapshots::snapshots_in;
@@ -16,7 +19,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::{domu_lists, power_tab};
+use crate::host::store::{domu_lists, power_tab, settings};
 use crate::msg;
 use crate::power;
 use crate::system::System;
@@ -34,7 +37,7 @@ pub(super) fn findings(
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
         found.extend(power_switches(context.system, fleet));
-        found.extend(Finding::of_cluster(fleet));
+        found.extend(cluster(context.system, fleet));
     }
     found.extend(failed_disks(facts, &host_state));
     let managed = fleet::known_domus(context, &host_state);
@@ -62,9 +65,28 @@ fn power_switches(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
         table: &table,
         readings: power::read(system, &Vec::from_iter(&table.ways)),
         known_options,
+        accepts_bmc_only: settings::read_without_warnings(system, SettingsFile::Migrate)
+            .accepts_bmc_only,
         fleet,
     };
-    facts.findings()
+    let mut found = facts.findings();
+    if fleet.here.cluster.is_some() {
+        let mut readings = facts.readings;
+        readings.retain(|reading| fleet.has_answered(&reading.way.host));
+        let recorded = power::checks::record(system, &fleet.here.host, &table, readings);
+        found.extend(recorded.err().map(|why| table_finding(why.into())));
+    }
+    found
+}
+
+/// Judges the cluster by what the switches have just answered.
+fn cluster(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
+    let mut fleet = Cow::Borrowed(fleet);
+    if let Some(mut report) = fleet.here.cluster.clone() {
+        report.readiness = Some(readiness::read(system, &fleet.here.host, &report.members));
+        fleet.to_mut().here.cluster = Some(report);
+    }
+    Finding::of_cluster(&fleet)
 }
 
 /// The failed disks here that belong to no checked domU, as on a standby. The check of a domU names

@@ -3,7 +3,7 @@ watched_fleet three
 before=$(uuid $a)
 ./cluster systemctl $a stop corosync
 isolate $a
-status_says 'It had left the cluster' $b
+status_says 'It was outside the cluster' $b
 nothing_happens_for_a_while
 nobody_is_fenced
 still_runs_on $a

@@ -8,6 +8,7 @@ mod local;
 mod qdevice;
 mod qnetd;
 pub(super) mod steps;
+pub(super) mod switches;
 mod watchdog;
 
 use super::all_hosts::FleetSetup;
@@ -23,11 +24,9 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join, unique};
-use crate::core::power::{WayReading, has_power};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::msg;
-use crate::power;
 use crate::system::{SleepEnd, To};
 use qnetd::Qnetd;
 use std::collections::BTreeMap;
@@ -56,9 +55,10 @@ pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
         Some(qdevice) => Some(examine_qnetd(setup, &qdevice.host)?),
         None => None,
     };
-    check_switches(context, &config)?;
+    let reports = switches::ask_everywhere(setup, &facts, &config)?;
     print_plan(context, &config);
     print_watchdogs(context, &facts, &config);
+    switches::print_limit(context, &config, &reports);
 
     let command = format!("{}{}", OwnCommand::SetupCluster, wish.options());
     if !args.install {
@@ -135,37 +135,6 @@ fn refusal(obstacles: Vec<Note>) -> Failure {
     )
 }
 
-/// Every host is up, so a switch that says "off" is another machine's, and would prove a lie.
-fn check_switches(context: Context<'_>, config: &ClusterConfig) -> CommandResult<()> {
-    let table = power::read_table(context.system)?;
-    let mut obstacles = Vec::new();
-    let ways: Vec<_> = table
-        .ways
-        .iter()
-        .filter(|way| config.has_member(&way.host))
-        .collect();
-    let mut readings = power::read(context.system, &ways);
-    for host in config.names() {
-        let own: Vec<_> = readings
-            .extract_if(.., |reading| reading.way.host.same_host(&host))
-            .collect();
-        let see = OwnCommand::Power(&host).as_see();
-        if let Some(what) = own.iter().find_map(WayReading::fault_if_host_is_up) {
-            obstacles.push(Note::new(msg!("{}: {}", host, what), [see]));
-        } else if !own.is_empty() && has_power(&own).is_none() && !config.has_watchdog {
-            obstacles.push(Note::new(
-                msg!("{}: none of its switches answers", host),
-                [see],
-            ));
-        }
-    }
-    if obstacles.is_empty() {
-        Ok(())
-    } else {
-        Err(refusal(obstacles))
-    }
-}
-
 fn print_plan(context: Context<'_>, config: &ClusterConfig) {
     context.out(msg!(
         "\n{}, on every host, beside a new secret key:",
@@ -193,7 +162,7 @@ fn print_plan(context: Context<'_>, config: &ClusterConfig) {
             host
         ));
     }
-    if config.members[0].addresses.len() == 1 {
+    if config.has_one_network() {
         context.out(msg!(
             "The cluster has one network. A host that loses it is fenced, although it is well."
         ));

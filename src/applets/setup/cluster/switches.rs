@@ -1,0 +1,83 @@
+//! Has each host ask the switches of its own table, since that is the one with which it will fence.
+
+use super::refusal;
+use crate::applets::setup::all_hosts::FleetSetup;
+use crate::applets::setup::steps::SetupStep;
+use crate::core::advice::Note;
+use crate::core::cluster::config::ClusterConfig;
+use crate::core::cluster::plan::ClusterFacts;
+use crate::core::cluster::readiness::{Layout, Readiness};
+use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::message::Message;
+use crate::core::names::{HostName, has_host};
+use crate::host::context::Context;
+use crate::host::observe::readiness;
+use crate::system::console::ADVICE_INDENT;
+use crate::system::{System, To};
+use crate::{msg, power};
+
+pub(in crate::applets::setup) fn ask_here(
+    system: &dyn System,
+    us: &HostName,
+    members: &[HostName],
+) -> Result<Readiness, Message> {
+    power::checks::ask_all(system, members)?;
+    Ok(readiness::read(system, us, members))
+}
+
+/// One host after the other, and only until one finds an obstacle. A wrong password that all hosts
+/// tried at once would lock the account.
+pub(super) fn ask_everywhere(
+    setup: &mut FleetSetup<'_>,
+    facts: &ClusterFacts,
+    config: &ClusterConfig,
+) -> CommandResult<Vec<Readiness>> {
+    let context = setup.context;
+    let mut reports = Vec::new();
+    for (position, (host, facts)) in facts.0.iter().enumerate() {
+        if !facts.can_ask_switches {
+            let why = msg!("its xen-drbd is too old to check its switches; upgrade it");
+            context.warn(msg!("Warning: {}: {}", host, why));
+            continue;
+        }
+        let report = setup.on_host(position, || SetupStep::AskSwitches(config.names()));
+        let Some(readiness) = report.readiness else {
+            let text = msg!("This needs all hosts. No changes made.");
+            return Err(Failure::new(Exit::Unreachable, text));
+        };
+        let mut obstacles = Vec::new();
+        for fault in &readiness.switch_faults {
+            let what = fault.describe(host.as_str());
+            let has_other_way =
+                config.has_watchdog || has_host(&readiness.fenceable_hosts, &fault.host);
+            if fault.is_of_other_machine || !has_other_way {
+                let see = OwnCommand::Power(&fault.host).as_see().on(host);
+                obstacles.push(Note::new(what, [see]));
+            } else {
+                context.warn(msg!("Warning: {}", what));
+            }
+        }
+        if !obstacles.is_empty() {
+            return Err(refusal(obstacles));
+        }
+        reports.push(readiness);
+    }
+    Ok(reports)
+}
+
+/// Says what the planned cluster would not survive.
+pub(super) fn print_limit(context: Context<'_>, config: &ClusterConfig, reports: &[Readiness]) {
+    let layout = Layout {
+        host_count: config.members.len(),
+        has_watchdog: config.has_watchdog,
+        has_one_network: config.has_one_network(),
+        reports: reports.iter().collect(),
+    };
+    if let Some(limit) = layout.limit().filter(|it| !it.is_accepted) {
+        let text = msg!("Warning: {}", limit.note.what);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &limit.note.advice, ADVICE_INDENT);
+    }
+}

@@ -1,0 +1,157 @@
+//! Whether the switches and keys of a cluster would work, by what each host has checked.
+
+use super::Fleet;
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::ClusterReport;
+use crate::core::cluster::readiness::{Layout, LayoutLimit, Readiness};
+use crate::core::cluster::status::{ClusterNode, NodeState};
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::Subject;
+use crate::core::names::{HostName, has_host, join, unique};
+use crate::core::power::POWER_TAB;
+use crate::msg;
+
+impl Fleet {
+    /// Sorted, so that every host prints the same.
+    fn readiness_reports(&self) -> Vec<(&HostName, &Readiness)> {
+        let mut reports = Vec::new();
+        for (host, report) in self.cluster_reports() {
+            reports.extend(report.readiness.as_ref().map(|it| (host, it)));
+        }
+        reports.sort_by_key(|(host, _)| *host);
+        reports
+    }
+
+    /// Whether the cluster would fence a host that crashed now, and begin its failover.
+    pub(crate) fn is_cluster_ready(&self) -> bool {
+        self.cluster_problems().is_empty() && self.has_vote_to_spare()
+    }
+
+    pub(crate) fn layout_limit(&self) -> Option<LayoutLimit> {
+        let (_, first) = *self.cluster_reports().first()?;
+        let reports = Vec::from_iter(self.readiness_reports().into_iter().map(|(_, it)| it));
+        let layout = Layout {
+            host_count: first.members.len(),
+            has_watchdog: first.has_watchdog,
+            has_one_network: reports.iter().any(|it| it.has_one_network),
+            reports,
+        };
+        layout.limit()
+    }
+
+    pub(super) fn readiness_problems(&self) -> Vec<(Subject, Note)> {
+        let mut problems = Vec::new();
+        for (host, report) in self.cluster_reports() {
+            let notes = [
+                self.table_problem(host, report),
+                self.unchecked_switches(host, report),
+                self.narrow_keys(host, report),
+            ];
+            problems.extend(notes.into_iter().flatten().map(|note| (host.into(), note)));
+        }
+        problems.extend(
+            self.switch_faults()
+                .into_iter()
+                .map(|note| (Subject::Cluster, note)),
+        );
+        problems
+    }
+
+    /// Only such a host asks its switches, and needs a fence when it dies.
+    fn is_online(&self, host: &HostName) -> bool {
+        let node = self.cluster_status().and_then(|status| status.node(host));
+        node.is_some_and(|node| node.state == NodeState::Online)
+    }
+
+    /// One note for all hosts that have found the same.
+    fn switch_faults(&self) -> Vec<Note> {
+        let reports = self.readiness_reports();
+        let mut seen = Vec::new();
+        let mut notes = Vec::new();
+        for fault in reports.iter().flat_map(|(_, it)| &it.switch_faults) {
+            if seen.contains(&fault) || !self.is_online(&fault.host) {
+                continue;
+            }
+            seen.push(fault);
+            let finders = reports
+                .iter()
+                .filter(|(_, it)| it.switch_faults.contains(fault));
+            let askers = Vec::from_iter(finders.map(|(host, _)| *host));
+            let ask_again = OwnCommand::Check.as_fix_if(msg!("that is corrected"));
+            notes.push(Note::new(
+                fault.describe(&join(&askers, ", ")),
+                [ask_again.on(askers[0])],
+            ));
+        }
+        notes
+    }
+
+    fn unchecked_switches(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
+        let Some(readiness) = &report.readiness else {
+            let what = msg!("its xen-drbd is too old to check its switches; upgrade it");
+            return (!report.switched_hosts.is_empty()).then(|| what.into());
+        };
+        let mut unchecked = unique(&readiness.unchecked_hosts);
+        unchecked.retain(|other| self.is_online(other) && self.is_online(host));
+        let what = msg!(
+            "its switches for {} have not been checked lately",
+            join(&unchecked, ", ")
+        );
+        (!unchecked.is_empty()).then(|| Note::new(what, [OwnCommand::Check.as_fix().on(host)]))
+    }
+
+    fn narrow_keys(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
+        let us = &self.here.host;
+        let mut narrow = Vec::from_iter(report.readiness.iter().flat_map(|it| &it.narrow_keys));
+        // For our own key, its answer counts: its sshd may read another file.
+        if host != us && has_host(&report.members, us) {
+            narrow.retain(|other| !other.same_host(us));
+            narrow.extend((!self.accepts_commands(host)).then_some(us));
+        }
+        narrow.sort();
+        let what = msg!(
+            "a failover on {} could start nothing there, because the key lacks --fleet",
+            join(&narrow, ", ")
+        );
+        (!narrow.is_empty()).then(|| Note::new(what, [OwnCommand::SetupAll.as_fix()]))
+    }
+
+    /// What the fence agents have said, each reason once.
+    pub(super) fn why_fence_has_failed(&self, node: &ClusterNode) -> Vec<Advice> {
+        let mut reasons = Vec::new();
+        for (_, readiness) in self.readiness_reports() {
+            for failed in &readiness.failed_fences {
+                let is_meant =
+                    node.state == NodeState::Unclean && failed.host.same_host(&node.name);
+                let reason = Advice::Do(failed.why.to_message());
+                if is_meant && !reasons.contains(&reason) {
+                    reasons.push(reason);
+                }
+            }
+        }
+        reasons
+    }
+
+    fn table_problem(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
+        // A watchdog needs no switches. But a table that only the others have was forgotten here.
+        let is_forgotten = |other: &HostName| {
+            let mut reports = self.cluster_reports().into_iter();
+            report.switched_hosts.is_empty()
+                && reports.any(|(_, it)| has_host(&it.switched_hosts, other))
+        };
+        let mut lacking = report.members.clone();
+        lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
+        lacking.retain(|other| !report.has_watchdog || is_forgotten(other));
+        let readiness = report.readiness.as_ref();
+        let what = match readiness.and_then(|it| it.table_fault.as_ref()) {
+            Some(fault) => fault.to_note().what,
+            None if lacking.is_empty() => return None,
+            None => msg!(
+                "it cannot fence {}: {} has no usable switch",
+                join(lacking, ", "),
+                POWER_TAB
+            ),
+        };
+        Some(Note::new(what, [OwnCommand::Check.as_see().on(host)]))
+    }
+}

@@ -1,0 +1,60 @@
+//! Reads what this host has checked for the cluster. It runs no program.
+
+use super::cluster_status;
+use crate::core::cluster::readiness::Readiness;
+use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::login::key_lines::has_only_narrow_key;
+use crate::core::names::HostName;
+use crate::core::power::PowerTable;
+use crate::core::settings::SettingsFile;
+use crate::core::status_file::Moment;
+use crate::core::stored_note::StoredNote;
+use crate::host::store::switch_checks::SwitchChecks;
+use crate::host::store::{failed_fences, power_tab, settings};
+use crate::system::System;
+use std::path::Path;
+
+pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> Readiness {
+    let settings = settings::read_without_warnings(system, SettingsFile::Migrate);
+    let mut readiness = Readiness {
+        has_one_network: cluster_status::our_config(system).is_some_and(|it| it.has_one_network()),
+        accepts_bmc_only: settings.accepts_bmc_only,
+        accepts_one_network: settings.accepts_one_network,
+        ..Readiness::default()
+    };
+    let table = power_tab::read(system).unwrap_or_else(|note| {
+        readiness.table_fault = Some(StoredNote::of(&note));
+        PowerTable::default()
+    });
+    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
+    let keys = String::from_utf8_lossy(&keys);
+    let (checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
+
+    for host in members.iter().filter(|host| !host.same_host(us)) {
+        for way in table.ways_of(host) {
+            let check = checks.of(way).filter(|it| !it.is_overdue(now));
+            match check.map(|it| it.fault.clone()) {
+                Some(Some(fault)) => readiness.switch_faults.push(fault),
+                Some(None) => readiness.fenceable_hosts.push(host.clone()),
+                None => readiness.unchecked_hosts.push(host.clone()),
+            }
+        }
+        if table.has_only_bmc(host) {
+            readiness.bmc_only_hosts.push(host.clone());
+        }
+        if has_only_narrow_key(&keys, host) {
+            readiness.narrow_keys.push(host.clone());
+        }
+        readiness
+            .failed_fences
+            .extend(failed_fences::read(system, host));
+    }
+    // A host need not reach its own switch. But one that is off would stop its fences, as a swap.
+    for way in table.ways_of(us) {
+        let wrong = checks.of(way).filter(|it| it.is_of_other_machine());
+        readiness
+            .switch_faults
+            .extend(wrong.and_then(|it| it.fault.clone()));
+    }
+    readiness
+}

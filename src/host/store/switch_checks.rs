@@ -1,0 +1,49 @@
+//! Stores the last answer of each way of power-tab.txt. A way whose lines have changed has none.
+
+use crate::core::cluster::switch_check::WayCheck;
+use crate::core::message::Message;
+use crate::core::power::agent::Order;
+use crate::core::power::{PowerTable, Way};
+use crate::core::protocol::hex;
+use crate::msg;
+use crate::system::System;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+const PATH: &str = "/run/xen-migrate/switches.json";
+
+/// By the [`digest`] of each way.
+pub(crate) struct SwitchChecks(BTreeMap<String, WayCheck>);
+
+impl SwitchChecks {
+    pub(crate) fn read(system: &dyn System) -> SwitchChecks {
+        let bytes = system.read(Path::new(PATH)).unwrap_or_default();
+        SwitchChecks(serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+
+    pub(crate) fn of(&self, way: &Way) -> Option<&WayCheck> {
+        self.0.get(&digest(way))
+    }
+
+    pub(crate) fn set(&mut self, way: &Way, check: WayCheck) {
+        self.0.insert(digest(way), check);
+    }
+
+    /// Leaves out the ways that the table no longer has.
+    pub(crate) fn save(&self, system: &dyn System, table: &PowerTable) -> Result<(), Message> {
+        let digests = table.ways.iter().map(digest);
+        let kept: BTreeMap<_, _> = digests.filter_map(|it| self.0.get_key_value(&it)).collect();
+        let written = system.replace(Path::new(PATH), &serde_json::to_vec(&kept)?);
+        written.map_err(|why| msg!("{}: {}", PATH, why))
+    }
+}
+
+/// It covers the passwords, so it stays in this file, which only root can read.
+fn digest(way: &Way) -> String {
+    let mut text = way.host.to_string();
+    for switch in &way.switches {
+        text += &format!("\n{}\n{}", switch.agent, switch.input(Order::Status));
+    }
+    hex(&Sha256::digest(text))
+}

@@ -1,0 +1,28 @@
+//! What the monitor of `ocf:xen-drbd:hosts` does for the fence agent.
+
+use crate::core::cluster::status::{ClusterStatus, NodeState};
+use crate::core::names::HostName;
+use crate::host::context::Context;
+use crate::host::store::failed_fences;
+use crate::power::checks;
+
+/// The action under which the switches are asked, in the background. Pacemaker never asks for it.
+pub(super) const ACTION: &str = "ask-switches";
+
+pub(super) fn monitor(context: Context<'_>, us: &HostName, status: &ClusterStatus) {
+    let system = context.system;
+    for node in status
+        .nodes
+        .iter()
+        .filter(|it| it.state != NodeState::Unclean)
+    {
+        failed_fences::forget(system, &node.name);
+    }
+    if checks::is_any_due(system, us, status) {
+        let mut argv = vec!["hosts".to_string(), ACTION.to_string()];
+        argv.extend(context.common_options());
+        if let Err(why) = system.spawn_daemon(&argv) {
+            system.log(&format!("hosts {ACTION}: {why}"));
+        }
+    }
+}
