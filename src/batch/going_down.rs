@@ -3,7 +3,8 @@
 //! `migrate ALL` *empties* a host, so that it can be switched off. A domU on another host may still
 //! need its DRBD, for example as the source of a resync or for the quorum. Such a domU is a
 //! *dependent*. This file finds the dependents, waits for them if there is a deadline, and prints
-//! them. For a batch that does not empty the host, it finds none.
+//! them. For a batch that does not empty the host, it finds none. The host must also stay up if
+//! the cluster's watchdogs would reset others without its vote.
 //!
 //! If another host cannot be asked, a dependency may be in doubt. Its [`Certainty`] decides what
 //! follows:
@@ -19,9 +20,10 @@ use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry
 use crate::core::batch::BatchPlan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Certainty, Dependency, Dependent, is_resyncing};
+use crate::core::fleet::{Certainty, Dependency, Dependent, Resets, is_resyncing};
 use crate::core::names::join;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::shutdown_mark;
 use crate::system::{SleepEnd, To};
@@ -36,16 +38,18 @@ pub(super) struct ReasonsToStayUp {
     read_errors: Vec<String>,
     /// The domUs that only get a warning, because their need is too uncertain.
     doubtful_dependents: Vec<Dependent>,
+    resets: Option<Resets>,
 }
 
 impl ReasonsToStayUp {
-    fn new(found: Vec<Dependent>, here: &HostState) -> ReasonsToStayUp {
+    fn new(found: Vec<Dependent>, resets: Option<Resets>, here: &HostState) -> ReasonsToStayUp {
         let (dependents, doubtful_dependents) =
             found.into_iter().partition(Dependent::keeps_host_up);
         ReasonsToStayUp {
             dependents,
             read_errors: here.drbd.read_errors.clone(),
             doubtful_dependents,
+            resets,
         }
     }
 
@@ -55,6 +59,10 @@ impl ReasonsToStayUp {
     fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
+            || self
+                .resets
+                .as_ref()
+                .is_some_and(|it| it.hits_host_that_stays)
     }
 
     /// Whether these reasons may lack one of `earlier` only because less could be seen this time.
@@ -73,7 +81,7 @@ impl ReasonsToStayUp {
 
     /// Whether nothing keeps this host up. There may still be doubtful dependents.
     pub(super) fn allows_going_down(&self) -> bool {
-        self.dependents.is_empty() && self.read_errors.is_empty()
+        self.dependents.is_empty() && self.read_errors.is_empty() && self.resets.is_none()
     }
 }
 
@@ -100,7 +108,7 @@ impl BatchRun<'_> {
             }
         }
         let found = fleet::dependents(self.context, &self.here, &planned)?;
-        Ok(ReasonsToStayUp::new(found, &self.here))
+        Ok(ReasonsToStayUp::new(found, self.resets()?, &self.here))
     }
 
     /// Marks this host as emptied, so that no other host counts on its disks or its vote.
@@ -143,7 +151,16 @@ impl BatchRun<'_> {
     /// Finds the reasons from the last inspection of this host, and from what the others say now.
     fn current_reasons_to_stay_up(&self) -> CommandResult<ReasonsToStayUp> {
         let found = fleet::dependents(self.context, &self.here, &[]).map_err(inspection_failure)?;
-        Ok(ReasonsToStayUp::new(found, &self.here))
+        Ok(ReasonsToStayUp::new(found, self.resets()?, &self.here))
+    }
+
+    /// Without a watchdog, no host is asked.
+    fn resets(&self) -> CommandResult<Option<Resets>> {
+        if !cluster_status::our_config(self.context.system).is_some_and(|it| it.has_watchdog) {
+            return Ok(None);
+        }
+        let fleet = fleet::ask_all(self.context, &[]).map_err(inspection_failure)?;
+        Ok(fleet.resets_without_this_host())
     }
 
     /// Inspects this host again, and then finds the reasons.
@@ -173,6 +190,9 @@ impl BatchRun<'_> {
                     dependent.name,
                     what
                 ));
+            }
+            if let Some(resets) = &reasons.resets {
+                context.warn(msg!("Waiting until the deadline: {}", resets.note.what));
             }
             if context.sleep(INSPECTION_INTERVAL) == SleepEnd::Interrupted {
                 break;
@@ -240,6 +260,12 @@ impl BatchRun<'_> {
         for dependent in &reasons.dependents {
             let note = dependent.note();
             let text = msg!("  {} {}", dependent.name, note.what);
+            context
+                .console
+                .print_with_advice(To::Err, &text, &note.advice, 4);
+        }
+        if let Some(Resets { note, .. }) = &reasons.resets {
+            let text = msg!("  {}", note.what);
             context
                 .console
                 .print_with_advice(To::Err, &text, &note.advice, 4);

@@ -51,12 +51,6 @@ impl Fleet {
         })
     }
 
-    /// Whether the cluster would lose its quorum with this host.
-    pub(super) fn needs_vote_of(&self, host: &HostName) -> bool {
-        let node = self.cluster_status().and_then(|status| status.node(host));
-        node.is_some_and(ClusterNode::has_vote) && !self.has_vote_to_spare()
-    }
-
     /// What would keep the cluster from failing over a host that answers now.
     pub(crate) fn cluster_problems(&self) -> Vec<Diagnostic> {
         if !self.has_cluster() {

@@ -69,6 +69,7 @@ mod state_column;
 mod trail;
 mod unseen_hosts;
 mod uplinks;
+mod votes;
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -95,3 +96,4 @@ pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Trail, TrailSources, third_primary};
+pub(crate) use votes::Resets;

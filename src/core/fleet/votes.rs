@@ -1,0 +1,78 @@
+//! Whether the cluster can do without a host. With a watchdog, the hosts that it would leave without
+//! a quorum reset themselves.
+
+use super::Fleet;
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::status::{ClusterNode, NodeState};
+use crate::core::command::OwnCommand;
+use crate::core::names::{HostName, join};
+use crate::msg;
+
+/// What the reboot of this host would do to others.
+pub(crate) struct Resets {
+    pub note: Note,
+    /// Only then does a shutdown wait.
+    pub hits_host_that_stays: bool,
+}
+
+impl Fleet {
+    fn is_leaving(&self, node: &ClusterNode) -> bool {
+        let mut inventories = self.inventories().into_iter();
+        inventories.any(|it| it.host.same_host(&node.name) && it.may_go_down)
+    }
+
+    /// Whether the cluster would lose its quorum with this host. Others that were emptied may reboot
+    /// at the same time.
+    pub(super) fn needs_vote_of(&self, host: &HostName) -> bool {
+        let Some(status) = self.cluster_status() else {
+            return false;
+        };
+        let others = status.nodes.iter().filter(|it| !it.name.same_host(host));
+        let staying = others.filter(|node| node.has_vote() && !self.is_leaving(node));
+        let all = status.nodes.len();
+        let has_enough = all == 2 || staying.count() * 2 > all;
+        status.node(host).is_some_and(ClusterNode::has_vote)
+            && !(has_enough && self.has_vote_to_spare())
+    }
+
+    /// `None` if this host may reboot.
+    pub(crate) fn resets_without_this_host(&self) -> Option<Resets> {
+        let (us, report) = (&self.here.host, self.here.cluster.as_ref()?);
+        if !report.has_watchdog {
+            return None;
+        }
+        // Corosync may still vote here, for hosts that could not be asked.
+        if report.status.is_none() && self.cluster_status().is_none() && !self.have_all_answered() {
+            let what = msg!("cannot check whether the cluster needs it for its quorum");
+            return Some(Resets {
+                note: Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),
+                hits_host_that_stays: false,
+            });
+        }
+        if !self.needs_vote_of(us) {
+            return None;
+        }
+        // sbd stops with Pacemaker.
+        let mut armed = Vec::from_iter(&self.cluster_status()?.nodes);
+        armed.retain(|node| node.state == NodeState::Online && !node.name.same_host(us));
+        if armed.is_empty() {
+            return None;
+        }
+        let what = msg!(
+            "the cluster needs it for its quorum; without it, the watchdog resets {}",
+            join(armed.iter().map(|node| &node.name), ", ")
+        );
+        let mut advice = Vec::new();
+        for node in armed.iter().filter(|node| self.is_leaving(node)) {
+            advice.push(Advice::Do(msg!(
+                "{} was emptied, and counts as gone until its reboot or its reverse.",
+                node.name
+            )));
+        }
+        advice.push(OwnCommand::StatusOfFleet.as_see());
+        Some(Resets {
+            note: Note::new(what, advice),
+            hits_host_that_stays: armed.iter().any(|node| !self.is_leaving(node)),
+        })
+    }
+}
