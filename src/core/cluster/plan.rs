@@ -37,8 +37,6 @@ pub(crate) struct MemberFacts {
     pub online_nodes: Vec<HostName>,
     /// The hosts for which power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
-    /// Version 0.5.0 lacks the step for that.
-    pub can_ask_switches: bool,
     /// The addresses from which it connects to each of the others.
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
     /// The addresses of the others in drbd.conf.
@@ -289,7 +287,7 @@ impl ClusterFacts {
             msg!("corosync-qdevice is not installed"),
             Some(advice_to_install("corosync-qdevice")),
         ));
-        if config.members[0].addresses.len() == 1 {
+        if config.has_one_network() {
             notes.push(Note::new(
                 msg!("A qdevice needs two networks between the hosts: with one, a reboot of its switch would reset both."),
                 [Advice::Do(msg!("Give DRBD a direct cable, and let ssh use the other network."))],

@@ -115,7 +115,6 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         switched_hosts: power_tab::read(system)
             .map_err(|note| note.to_message())?
             .hosts(),
-        can_ask_switches: true,
         drbd_addresses: drbd.conf.addresses.clone(),
         has_drbd9: drbd.major_version == Some(DrbdVersion::V9),
         unprotected: cluster_status::unprotected_resources(system, &drbd),

@@ -36,7 +36,7 @@ pub(super) fn ask_everywhere(
     let context = setup.context;
     let mut reports = Vec::new();
     for (position, (host, facts)) in facts.0.iter().enumerate() {
-        if !facts.can_ask_switches {
+        if facts.is_of_older_release() {
             let why = msg!("its xen-drbd is too old to check its switches; upgrade it");
             context.warn(msg!("Warning: {}: {}", host, why));
             continue;
