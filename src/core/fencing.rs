@@ -41,6 +41,28 @@ pub(crate) enum FenceExit {
     PeerFenced = 7,
 }
 
+impl FenceExit {
+    /// What the answer means, for the log.
+    pub(crate) fn describe(self, peer: &HostName) -> String {
+        match self {
+            FenceExit::Unknown => format!("this host may not go on without {peer}"),
+            FenceExit::PeerInconsistent => {
+                format!("this host goes on, because {peer} has no usable data")
+            }
+            FenceExit::PeerOutdated => {
+                format!("this host goes on, because the data on {peer} is outdated")
+            }
+            FenceExit::PeerUnreachable => {
+                format!("this host goes on without {peer}, which may be up")
+            }
+            FenceExit::OutdatedHere => format!("{peer} goes on, so the data here is outdated"),
+            FenceExit::PeerFenced => {
+                format!("this host goes on, because the cluster shows that {peer} is down")
+            }
+        }
+    }
+}
+
 /// The state of a host's data, as its own DRBD shows it. The handler on its peer asks for this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -112,6 +134,16 @@ pub(crate) enum PeerInCluster {
     AwaitsFence,
     /// In such a cluster: the peer is no member now. It may run domUs, and is not going to be fenced.
     Left,
+}
+
+/// Whether a handler in a cluster that watches hosts asks the peer over ssh. If the peer is dead,
+/// that costs a timeout for each disk. `is_probed`: a failover here has found it silent.
+pub(crate) fn is_worth_asking(cluster: ClusterView, is_primary: bool, is_probed: bool) -> bool {
+    match cluster {
+        ClusterView::Quorum(PeerInCluster::Down) => !is_primary && !is_probed,
+        ClusterView::Quorum(PeerInCluster::Online) | ClusterView::NoCluster => true,
+        _ => is_primary || !is_probed,
+    }
 }
 
 /// What the handler knows when DRBD has lost a peer.

@@ -52,6 +52,15 @@ impl ShowOutput {
         })
     }
 
+    /// DRBD 8.4: whether any volume has `resource-and-stonith`, which suspends the writes of all.
+    pub(crate) fn has_volume_with_stonith(&self, resource: &str) -> bool {
+        self.section(resource)
+            .into_iter()
+            .flat_map(|resource| resource.subsections("_this_host"))
+            .flat_map(|host| host.subsections("volume"))
+            .any(|volume| fencing_of(volume.subsections("disk")) == Fencing::Stonith)
+    }
+
     /// DRBD 9: the options of each connection of a resource, by its name. Empty if one of them has
     /// no name.
     pub fn connection_options(&self, resource: &str) -> BTreeMap<String, Options> {

@@ -44,7 +44,7 @@ impl<'a> SharedProbes<'a> {
         hosts: &'a [HostName],
     ) -> Option<SharedProbes<'a>> {
         let lock = system
-            .lock("shared-probes", "xen-migrate failover ALL")
+            .lock(last_probes::LOCK, "xen-migrate failover ALL")
             .ok()?;
         // The file also tells the workers which disks were Primary before any of them promoted one.
         // `has_failed_handshake` needs that.

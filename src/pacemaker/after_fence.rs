@@ -7,7 +7,7 @@
 //!
 //! The process then ends, and the next `monitor` starts another.
 
-use super::{old_data, stalled_writes};
+use super::stalled_writes;
 use crate::core::cluster::attributes::FAILED_OVER;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::{Complaint, FenceRecord, FenceReport};
@@ -16,13 +16,14 @@ use crate::core::exit::Exit;
 use crate::core::message::Message;
 use crate::core::names::{HostName, has_host};
 use crate::core::status_file::Moment;
+use crate::host::act::cluster_notes::{self, end_fence};
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::peers;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{fences, history};
 use crate::msg;
-use crate::peer::RemoteHost;
 use crate::system::{System, To, WorkerEvent};
 use std::time::Duration;
 
@@ -56,11 +57,12 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
 
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
     let mut records = current_records(system, &us, &status)?;
+    stalled_writes::resume_after_fences(system, &us, &status);
     let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
     if is_coordinator {
         log_error(system, fail_over_if_due(context, &status, &mut records));
     }
-    log_error(system, stalled_writes::resume(context, &us));
+    log_error(system, stalled_writes::decide_again(context, &us));
     for record in &records {
         if shows_life(system, &us, record) {
             end_fence(system, &record.host)?;
@@ -138,7 +140,7 @@ fn fail_over_if_due(
         .filter(|record| !record.is_done && has_host(&all_dead, &record.host))
     {
         if exit == Exit::Done {
-            old_data::set_attribute(
+            cluster_notes::set_attribute(
                 system,
                 &record.host,
                 FAILED_OVER,
@@ -212,7 +214,7 @@ fn shows_life(system: &dyn System, us: &HostName, record: &FenceRecord) -> bool 
         }
     }
     // Its answer is the only sign that cannot be left over from before the fence.
-    RemoteHost::new(system, us, &record.host).ping().is_ok()
+    peers::ping(system, us, &record.host).is_ok()
 }
 
 /// Ends the fence of a host that has pinged this one, if one stands. It may start domUs next.
@@ -238,16 +240,4 @@ pub(crate) fn end_fence_of_caller(system: &dyn System, host: &HostName) -> Optio
         is_clear,
         has_quorum: status.has_quorum,
     })
-}
-
-/// Makes the cluster forget the fence, because its host may run domUs again.
-pub(super) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
-    system.log(&format!(
-        "{node} is up again, so its fence no longer counts"
-    ));
-    // If this stayed, the next fence would pass for done.
-    let attribute = ["--node", node.as_str(), "--name", FAILED_OVER, "--delete"];
-    cluster_status::run_tool(system, "crm_attribute", &attribute)?;
-    let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];
-    cluster_status::run_tool(system, "stonith_admin", &history).map(drop)
 }

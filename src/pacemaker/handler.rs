@@ -9,14 +9,17 @@
 
 use crate::cli::drbd_handler::DrbdEvent;
 use crate::core::drbd::links::is_connected_to_partner;
-use crate::core::drbd::{Fencing, Role};
+use crate::core::drbd::{Fencing, Replica, Role};
 use crate::core::exit::{CommandResult, failed};
-use crate::core::fencing::{FenceExit, FenceStep, LostPeer, next_step};
+use crate::core::fencing::{DataState, FenceExit, FenceStep, LostPeer, is_worth_asking, next_step};
 use crate::core::names::{HostName, ResourceName};
+use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::cluster_status;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
+use crate::host::peers::signs_of_life;
+use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
 use crate::pacemaker::old_data;
 use crate::peer::RemoteHost;
@@ -56,17 +59,12 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     }
 }
 
-fn lock_name(resource: &ResourceName) -> String {
-    format!("fence-peer-{resource}")
-}
-
-pub(super) fn is_running(system: &dyn System, resource: &ResourceName) -> bool {
-    system.lock_holder(&lock_name(resource)).is_some()
-}
-
 fn fence_peer_for_drbd(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
     // The lock only shows that a handler is at work. Each lost peer gets its answer without it too.
-    let _lock = context.system.lock(&lock_name(resource), "fence-peer").ok();
+    let _lock = context
+        .system
+        .lock(&stalls::handler_lock(resource), "fence-peer")
+        .ok();
     let peer = lost_host(context.environment);
     fence_peer(context, resource, peer.as_ref(), |_| true)
 }
@@ -82,6 +80,23 @@ pub(super) fn lets_writes_go_on(
     answer.is_ok_and(|exit| !matches!(exit, FenceExit::Unknown | FenceExit::OutdatedHere))
 }
 
+/// What the handler keeps from one check of the lost peer to the next.
+struct Progress {
+    began_at: Duration,
+    /// When it noted in the cluster that the peer's data is outdated.
+    noted_at: Option<Duration>,
+    logged: Vec<String>,
+}
+
+impl Progress {
+    fn log_once(&mut self, system: &dyn System, line: String) {
+        if !self.logged.contains(&line) {
+            system.log(&line);
+            self.logged.push(line);
+        }
+    }
+}
+
 /// Checks the lost peer again and again, until there is an answer for DRBD.
 fn fence_peer(
     context: Context<'_>,
@@ -91,10 +106,13 @@ fn fence_peer(
 ) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
-    let began_at = system.clock();
-    let mut noted_at = None;
+    let mut progress = Progress {
+        began_at: system.clock(),
+        noted_at: None,
+        logged: Vec::new(),
+    };
     loop {
-        let inspected = inspect_and_outdate_peer(context, &us, resource, peer, began_at, noted_at)?;
+        let inspected = inspect_and_outdate_peer(context, &us, resource, peer, &mut progress)?;
         let Some((peer, mut lost)) = inspected else {
             // Nobody is lost any more. `Unknown` is the only answer that declares neither host's
             // data to be bad.
@@ -102,19 +120,20 @@ fn fence_peer(
             return Ok(FenceExit::Unknown);
         };
         if next_step(&lost) == FenceStep::NotePeerOutdated {
-            match old_data::write_note(system, &us, &peer, resource) {
+            let status = cluster_status::status(system).unwrap_or_default();
+            let node = status.node(&peer).map_or(&peer, |node| &node.name);
+            match cluster_notes::note_old_data(system, &us, node, resource) {
                 Ok(()) => {
-                    noted_at = Some(system.clock());
+                    progress.noted_at = Some(system.clock());
                     lost.outdated_note_age = Some(Duration::ZERO);
                 }
-                Err(why) => system.log(&format!("{resource}: {}", why.english())),
+                Err(why) => progress.log_once(system, format!("{resource}: {}", why.english())),
             }
         }
         // A new note may change the step, so it is decided again, without another inspection. That
         // would keep the guest waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
-            let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
-            system.log(&text);
+            system.log(&format!("{resource}: {}", exit.describe(&peer)));
             return Ok(exit);
         }
         if !is_worth_waiting(&lost) || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
@@ -125,16 +144,12 @@ fn fence_peer(
 
 /// The lost peer, and what is known of it. `None`: the peer is connected. If this host is Primary
 /// and up to date, this also asks the peer to mark its data as outdated.
-///
-/// `began_at` is when the handler started, and `noted_at` when it noted in the cluster that the
-/// peer's data is outdated.
 fn inspect_and_outdate_peer(
     context: Context<'_>,
     us: &HostName,
     resource: &ResourceName,
     peer: Option<&HostName>,
-    began_at: Duration,
-    noted_at: Option<Duration>,
+    progress: &mut Progress,
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
     let drbd = drbd_state(system, us);
@@ -159,16 +174,19 @@ fn inspect_and_outdate_peer(
     }
     let is_primary = replica.role == Role::Primary;
     let is_up_to_date = replica.is_up_to_date();
-    let remote = RemoteHost::new(system, us, &peer);
-    // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
-    let peer_data = if is_primary && is_up_to_date {
-        remote.outdate(resource)
-    } else {
-        remote.data_state(resource)
+    let is_probed =
+        last_probes::of_running_failover(system, &peer).is_some_and(|probe| !probe.has_responded);
+    let view_that_suffices = cluster_status::our_config(system)
+        .map(|_| cluster_status::view_of_host(system, &peer))
+        .filter(|view| !is_worth_asking(*view, is_primary, is_probed));
+    let (peer_data, cluster) = match view_that_suffices {
+        Some(view) => (None, view),
+        // Asking takes time, so the cluster is read afterwards.
+        None => (
+            ask_peer(system, us, &peer, replica, progress),
+            cluster_status::view_of_host(system, &peer),
+        ),
     };
-    if let Err(why) = &peer_data {
-        system.log(&format!("{resource}: {}", why.reason()));
-    }
     let is_noted_outdated = || {
         match cluster_status::attributes(system) {
             Ok(attributes) => attributes.why_old(us, resource).is_some(),
@@ -182,14 +200,42 @@ fn inspect_and_outdate_peer(
         is_up_to_date,
         // Only with `fencing resource-and-stonith` does DRBD suspend writes until it has an answer.
         is_suspended: file.options.fencing == Fencing::Stonith,
-        peer_data: peer_data.ok(),
-        cluster: cluster_status::view_of_host(system, &peer),
+        peer_data,
+        cluster,
         // Notes do not count for a Primary: its data has been chosen since they were written.
         is_noted_outdated_here: !is_primary && is_noted_outdated(),
-        waited: now.saturating_sub(began_at),
-        outdated_note_age: noted_at.map(|at| now.saturating_sub(at)),
+        waited: now.saturating_sub(progress.began_at),
+        outdated_note_age: progress.noted_at.map(|at| now.saturating_sub(at)),
     };
     Ok(Some((peer, lost)))
+}
+
+/// Asks the peer for the state of its data. Any response is a sign of life.
+fn ask_peer(
+    system: &dyn System,
+    us: &HostName,
+    peer: &HostName,
+    replica: &Replica,
+    progress: &mut Progress,
+) -> Option<DataState> {
+    let (resource, is_primary) = (&replica.resource, replica.role == Role::Primary);
+    let remote = RemoteHost::new(system, us, peer);
+    // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
+    let answer = if is_primary && replica.is_up_to_date() {
+        remote.outdate(resource)
+    } else {
+        remote.data_state(resource)
+    };
+    if signs_of_life::record_if_responded(system, peer, &answer)
+        && !is_primary
+        && let Err(why) = heard_peers::save(system, resource, peer)
+    {
+        system.log(&format!("{resource}: {why}"));
+    }
+    if let Err(why) = &answer {
+        progress.log_once(system, format!("{resource}: {}", why.reason()));
+    }
+    answer.ok()
 }
 
 /// The lost peer by DRBD's environment variables. DRBD 9 gives its number, and DRBD 8 its name.

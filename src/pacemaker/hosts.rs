@@ -10,6 +10,7 @@ use crate::core::cluster::attributes::{
 };
 use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::message::Message;
+use crate::host::act::cluster_notes;
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
@@ -74,7 +75,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = drbd_state(system, &us);
     if !after_fence::is_running(system) {
-        if others_fenced || !stalled_writes::resources(system, &drbd).is_empty() {
+        if others_fenced || !stalled_writes::abandoned(system, &drbd).is_empty() {
             after_fence::spawn(context)?;
         } else {
             fences::save(system, &[])?;
@@ -88,7 +89,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     };
     let attributes = cluster_status::attributes(system)?;
     if own_node.was_fenced || attributes.find(&us, FAILED_OVER).is_some() {
-        after_fence::end_fence(system, &own_node.name)?;
+        cluster_notes::end_fence(system, &own_node.name)?;
     }
     if !own_node.has_pending_fence {
         fences::set_joined(system)?;
@@ -103,7 +104,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .find(&us, UNPROTECTED)
         .is_none_or(|noted| noted.value != unprotected)
     {
-        old_data::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
+        cluster_notes::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
     }
     old_data::note_peers_left_behind(system, &us, &drbd, &status, &attributes)?;
     if attributes.old_data_notes().is_empty() {

@@ -1,44 +1,20 @@
-//! Writes and removes the notes in the cluster's configuration which say that a host has old data
+//! Catches up on the notes in the cluster's configuration which say that a host has old data
 //! of a DRBD resource. They keep that host from starting a domU on this data.
 //!
 //! A note is a node attribute of the host with the old data. It is removed when DRBD shows that the
 //! data is up to date again.
 
-use crate::core::cluster::attributes::{NodeAttribute, NodeAttributes, old_data_name};
+use crate::core::cluster::attributes::{NodeAttribute, NodeAttributes};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
-use crate::core::status_file::Moment;
+use crate::core::names::HostName;
+use crate::host::act::cluster_notes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::system::System;
-
-/// Writes the note that `host` has old data, because this host continues without it.
-pub(super) fn write_note(
-    system: &dyn System,
-    us: &HostName,
-    host: &HostName,
-    resource: &ResourceName,
-) -> Result<(), Message> {
-    let author_and_time = format!("{us} {}", Moment::from(system.now()));
-    let status = cluster_status::status(system).unwrap_or_default();
-    let node = status.node(host).map_or(host, |node| &node.name);
-    set_attribute(system, node, &old_data_name(resource), &author_and_time)
-}
-
-/// `node` is the name that the cluster has for the host.
-pub(super) fn set_attribute(
-    system: &dyn System,
-    node: &HostName,
-    name: &str,
-    value: &str,
-) -> Result<(), Message> {
-    let words = ["--node", node.as_str(), "--name", name, "--update", value];
-    run_tool(system, "crm_attribute", &words).map(drop)
-}
 
 /// Writes the notes that no handler has written, as when the operator has resumed the writes.
 pub(super) fn note_peers_left_behind(
@@ -60,7 +36,7 @@ pub(super) fn note_peers_left_behind(
             if let Some(node) = link.host().and_then(|host| status.node(host))
                 && attributes.why_old(&node.name, resource).is_none()
             {
-                write_note(system, us, &node.name, resource)?;
+                cluster_notes::note_old_data(system, us, &node.name, resource)?;
             }
         }
     }

@@ -3,65 +3,51 @@
 //! The handler gives up after some minutes, and DRBD does not run it again. The answer may have
 //! become clear since: the peer is fenced after all, or is back without DRBD's link.
 
-use super::{handler, old_data};
-use crate::core::cluster::unattended::is_stalled_by_fencing;
+use super::handler;
+use crate::core::cluster::status::ClusterStatus;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
-use crate::drbd;
+use crate::core::names::HostName;
+use crate::host::act::stalls::{self, Stall};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::system::System;
 
-/// The stalled resources for which no handler is at work.
-pub(super) fn resources<'a>(system: &dyn System, drbd: &'a DrbdState) -> Vec<&'a ResourceName> {
-    let mut stalled = Vec::new();
-    for configured in &drbd.conf.resources {
-        let name = &configured.resource;
-        let replica = drbd.kernel_replica(name);
-        if replica.is_some_and(|replica| is_stalled_by_fencing(replica, configured))
-            && !handler::is_running(system, name)
-        {
-            stalled.push(name);
-        }
-    }
-    stalled
+/// The stalls for which no handler is at work.
+pub(super) fn abandoned<'a>(system: &dyn System, drbd: &'a DrbdState) -> Vec<Stall<'a>> {
+    let mut stalls = stalls::find(drbd);
+    stalls.retain(|stall| !stall.has_handler(system));
+    stalls
 }
 
-pub(super) fn resume(context: Context<'_>, us: &HostName) -> Result<(), Message> {
+/// Ends the stalls that wait only for fenced hosts. That takes no time.
+pub(super) fn resume_after_fences(system: &dyn System, us: &HostName, status: &ClusterStatus) {
+    for stall in abandoned(system, &drbd_state(system, us)) {
+        if stall.waits_only_for_dead(status, &[])
+            && let Err(why) = stall.end(system, us, status)
+        {
+            system.log(&why.english());
+        }
+    }
+}
+
+/// Decides on the other stalls as the handler would, which can take half a minute for each.
+pub(super) fn decide_again(context: Context<'_>, us: &HostName) -> Result<(), Message> {
     let system = context.system;
-    let drbd = drbd_state(system, us);
-    for resource in resources(system, &drbd) {
-        if may_go_on(context, us, &drbd, resource)? {
-            system.log(&format!("{resource}: its writes go on without its peer"));
-            drbd::resume_io(system, resource)?;
+    for stall in abandoned(system, &drbd_state(system, us)) {
+        let may_go_on_without =
+            |peer: &HostName| handler::lets_writes_go_on(context, stall.resource, peer);
+        if stall
+            .lost_links
+            .iter()
+            .all(|link| link.host().is_some_and(may_go_on_without))
+        {
+            stall.end(
+                system,
+                us,
+                &cluster_status::status(system).unwrap_or_default(),
+            )?;
         }
     }
     Ok(())
-}
-
-/// Whether none of the lost peers can be started from any more.
-fn may_go_on(
-    context: Context<'_>,
-    us: &HostName,
-    drbd: &DrbdState,
-    resource: &ResourceName,
-) -> Result<bool, Message> {
-    let system = context.system;
-    let status = cluster_status::status(system).unwrap_or_default();
-    for link in drbd.absent_links(resource) {
-        if link.is_outdated() {
-            continue;
-        }
-        let Some(peer) = link.host() else {
-            return Ok(false);
-        };
-        // The handler would first wait for ssh to a fenced host, for each resource.
-        if status.is_down(peer) {
-            old_data::write_note(system, us, peer, resource)?;
-        } else if !handler::lets_writes_go_on(context, resource, peer) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

@@ -21,6 +21,7 @@ use crate::core::start::claim::{
 };
 use crate::drbd::{self, DrbdFailureKind, get_gi};
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
 use crate::start::dead_hosts;
 use crate::start::other_survivors::{self, OtherSurvivors};
@@ -124,13 +125,15 @@ pub(crate) fn promote(
 }
 
 /// Promotes the resource. If DRBD refuses because the data may be old, and the proof allows it,
-/// promotes by force.
+/// promotes by force. Any sign of life of an absent peer forbids that.
 fn make_primary(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
     proof: Proof,
 ) -> Result<PromotionMethod, Message> {
+    // What the handler has heard at an earlier promotion is older than the proof.
+    heard_peers::take(system, name);
     match (drbd::promote(system, name), drbd.major_version) {
         // `DataMayBeOld` is the kind of refusal that an absent peer causes: no UpToDate disk, no
         // quorum, or fencing. Any other stands. It may come from a connected peer, which may see a
@@ -138,11 +141,36 @@ fn make_primary(
         (Err(refusal), Some(version))
             if proof.allows_force() && refusal.kind == DrbdFailureKind::DataMayBeOld =>
         {
+            check_no_sign_of_life(system, drbd, name)?;
             drbd::promote_by_force(system, version, name)?;
+            // DRBD has run the handler again, and has ignored its answer.
+            check_no_sign_of_life(system, drbd, name)?;
             Ok(PromotionMethod::Forced)
         }
         (Err(refusal), _) => Err(refusal.into()),
         (Ok(()), _) => Ok(PromotionMethod::Normal),
+    }
+}
+
+/// Fails if an absent peer has responded to DRBD's handler, or to a running `failover ALL`.
+fn check_no_sign_of_life(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+) -> Result<(), Message> {
+    let mut absent = drbd
+        .absent_links(name)
+        .into_iter()
+        .flat_map(|link| link.hosts);
+    let heard_by_failover = absent.find(|host| {
+        last_probes::of_running_failover(system, host).is_some_and(|probe| probe.has_responded)
+    });
+    match heard_peers::take(system, name).or(heard_by_failover) {
+        Some(host) => Err(msg!(
+            "{} has responded, so it does not count as dead.",
+            host
+        )),
+        None => Ok(()),
     }
 }
 

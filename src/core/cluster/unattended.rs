@@ -128,12 +128,12 @@ pub(crate) fn is_protected(
 }
 
 /// Whether the writes of a Primary wait for an answer about a lost peer. DRBD 8 does not say why it
-/// has suspended them, but after an answer it shows that peer as Outdated.
+/// has suspended them, but after an answer it shows that peer as Outdated. DRBD 9 waits for an
+/// answer about a tiebreaker too.
 pub(crate) fn is_stalled_by_fencing(replica: &Replica, configured: &ResourceConfig) -> bool {
     let may_be_fencing =
         |why: &Suspension| matches!(why, Suspension::Fencing | Suspension::Unexplained);
-    let is_unanswered =
-        |link: &DrbdLink<'_>| !link.is_connected() && !link.is_diskless && !link.is_outdated();
+    let is_unanswered = |link: &DrbdLink<'_>| !link.is_connected() && !link.is_outdated();
     configured.options.fencing == Fencing::Stonith
         && replica.role == Role::Primary
         && replica.is_up_to_date()

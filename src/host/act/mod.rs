@@ -3,8 +3,10 @@
 pub(crate) mod actions;
 pub(crate) mod add_lines;
 pub(crate) mod cap;
+pub(crate) mod cluster_notes;
 pub(crate) mod connections;
 pub(crate) mod hotplug_tasks;
 pub(crate) mod login_scope;
 pub(crate) mod outdate;
 pub(crate) mod shutdown;
+pub(crate) mod stalls;

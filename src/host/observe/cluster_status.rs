@@ -5,7 +5,7 @@ use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_protected;
-use crate::core::drbd::Fencing;
+use crate::core::drbd::{Disk, DrbdVersion, Fencing};
 use crate::core::fencing::ClusterView;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
@@ -122,15 +122,27 @@ fn unprotected_with(drbd: &DrbdState, policies: Vec<Fencing>) -> Vec<ResourceNam
     unprotected
 }
 
-/// For each resource of drbd.conf. One that is down will get the policy of the file.
+/// For each resource of drbd.conf. One that is down will get the policy of the file. So will one
+/// of DRBD 8 without a disk: the policy belongs to the disk, and without one no write is confirmed
+/// that the peer lacks.
 pub(crate) fn fencing_in_force(system: &dyn System, drbd: &DrbdState) -> Vec<Fencing> {
     let shown = drbd::parse_show_all(system.run(&drbd::argv::show_all()));
     let mut policies = Vec::new();
     for configured in &drbd.conf.resources {
-        let is_up = drbd
+        if shown.has_volume_with_stonith(configured.resource.as_str()) {
+            policies.push(Fencing::Stonith);
+            continue;
+        }
+        let has_policy = drbd
             .kernel_replica(&configured.resource)
-            .is_some_and(|it| it.is_up());
-        let options = match drbd.major_version.filter(|_| is_up) {
+            .is_some_and(|replica| {
+                let has_disk = replica
+                    .volumes
+                    .iter()
+                    .any(|it| !matches!(it.disk, Disk::Diskless | Disk::Failed));
+                replica.is_up() && (has_disk || drbd.major_version == Some(DrbdVersion::V9))
+            });
+        let options = match drbd.major_version.filter(|_| has_policy) {
             Some(version) => drbd::running_options(system, version, configured, Some(&shown))
                 .map(|it| it.options),
             None => Some(configured.options.clone()),

@@ -12,7 +12,7 @@ pub(crate) mod before_joining;
 mod probe;
 pub(crate) mod signs_of_life;
 
-pub(crate) use probe::{ask_witnesses, reachability};
+pub(crate) use probe::{ask_witnesses, ping, reachability};
 
 use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
@@ -330,9 +330,12 @@ impl PeerState {
     fn sign_of_life(&self) -> Option<&'static str> {
         match self {
             PeerState::Answered => Some("it answers"),
-            // There is no ssh client here, so the failure says nothing about the other host.
+            // ssh does not work here, so the failure says nothing about the other host.
             PeerState::Failed(error)
-                if error.fault == PeerFault::Unreachable(SshFailure::NoClient) =>
+                if matches!(
+                    error.fault,
+                    PeerFault::Unreachable(SshFailure::NoClient | SshFailure::BadConfig)
+                ) =>
             {
                 None
             }

@@ -15,6 +15,13 @@ use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::{CallError, Output, System};
 
+/// Pings a host that may be dead. Any response is recorded as a sign of life.
+pub(crate) fn ping(system: &dyn System, us: &HostName, host: &HostName) -> Result<Pong, PeerError> {
+    let answer = RemoteHost::new(system, us, host).ping();
+    signs_of_life::record_if_responded(system, host, &answer);
+    answer
+}
+
 /// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
 /// it responds to a ping over ssh, or if it responds at another of its addresses.
 ///
@@ -133,9 +140,9 @@ fn reachability_from_ping(
         Err(error) => match error.fault {
             PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,
             PeerFault::Unreachable(SshFailure::Unreachable) => Reachability::Silent,
-            PeerFault::Unreachable(SshFailure::NoNetwork | SshFailure::NoClient) => {
-                Reachability::Unknown(error.reason())
-            }
+            PeerFault::Unreachable(
+                SshFailure::NoNetwork | SshFailure::NoClient | SshFailure::BadConfig,
+            ) => Reachability::Unknown(error.reason()),
             // Any other error means that something has responded.
             _ => Reachability::Alive(error.reason()),
         },

@@ -3,12 +3,13 @@
 //! Only [`record`] does that. Whoever hears from a host tells it. What DRBD has seen reaches it
 //! through [`inspect_host`], with which commands begin, and through [`declarations_in_force`].
 
+use super::PeerState;
 use crate::core::dead_host::DeadHost;
 use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
 use crate::host::store::{dead_hosts, last_probes};
-use crate::peer::RemoteHost;
+use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 
 /// Saves that a host no longer counts as dead here, and tells a running `failover ALL` that it has
@@ -18,6 +19,19 @@ pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
     if let Err(why) = dead_hosts::remove(system, host, sign) {
         system.log(&why.english());
     }
+}
+
+/// Records the outcome of any request if it shows life, and returns whether it does.
+pub(crate) fn record_if_responded<T>(
+    system: &dyn System,
+    host: &HostName,
+    answer: &Result<T, PeerError>,
+) -> bool {
+    let Some(sign) = PeerState::of(answer).sign_of_life() else {
+        return false;
+    };
+    record(system, host, sign);
+    true
 }
 
 /// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this.

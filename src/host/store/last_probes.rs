@@ -18,6 +18,20 @@ use std::time::{Duration, SystemTime};
 
 const PATH: &str = "/run/xen-migrate/last-probes.json";
 
+/// Held by the `failover ALL` whose processes use the file.
+pub(crate) const LOCK: &str = "shared-probes";
+
+/// Whether a `failover ALL` is starting domUs here.
+pub(crate) fn is_in_use(system: &dyn System) -> bool {
+    system.lock_holder(LOCK).is_some()
+}
+
+/// Like [`find`], for other processes than those of the failover: one that was killed has left its
+/// records behind.
+pub(crate) fn of_running_failover(system: &dyn System, host: &HostName) -> Option<LastProbe> {
+    find(system, host).filter(|_| is_in_use(system))
+}
+
 pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
     read(system)
         .into_iter()

@@ -16,6 +16,7 @@ pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
 pub(crate) mod failed_fences;
 pub(crate) mod fences;
+pub(crate) mod heard_peers;
 pub(crate) mod history;
 pub(crate) mod last_migration;
 pub(crate) mod last_probes;

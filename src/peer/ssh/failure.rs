@@ -38,6 +38,8 @@ pub enum SshFailure {
     NoCommonAlgorithm,
     /// ssh is not installed here, so nothing was sent.
     NoClient,
+    /// ssh refuses its own configuration, so nothing was sent.
+    BadConfig,
 }
 
 impl SshFailure {
@@ -52,6 +54,7 @@ impl SshFailure {
                 | SshFailure::Passphrase
                 | SshFailure::NoCommonAlgorithm
                 | SshFailure::NoClient
+                | SshFailure::BadConfig
         )
     }
 }
@@ -109,6 +112,11 @@ impl SshFailure {
     fn of_network(last: &str) -> Option<SshFailure> {
         if last.starts_with("ssh: Could not resolve hostname ") {
             return Some(SshFailure::NoSuchHost);
+        }
+        if last.ends_with(" bad configuration options")
+            || last.starts_with("Bad owner or permissions on ")
+        {
+            return Some(SshFailure::BadConfig);
         }
         if !last.starts_with("ssh: connect to host ") {
             return None;
@@ -170,6 +178,7 @@ impl SshFailure {
         };
         match self {
             SshFailure::NotAuthorised => OwnCommand::Setup(peer.as_str()).as_fix(),
+            SshFailure::BadConfig => Advice::See(by_hand),
             SshFailure::UnknownHostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",
                 by_hand

@@ -70,7 +70,7 @@ fn lifts_fencing(proof: Proof) -> bool {
     }
 }
 
-/// The options towards an absent peer: `resource-only` is lifted where it would refuse the
+/// The options towards an absent peer: the fencing is lifted where it would refuse the
 /// promotion. That is safer than to overrule the refusal with `--force`: on a Consistent disk
 /// DRBD 8.4 would then overwrite the bitmap UUID, and the peer could not resync when it is back.
 ///
@@ -81,9 +81,15 @@ fn options_towards_absent_peer(
     replica: &Replica,
     link: &DrbdLink<'_>,
 ) -> Options {
-    let would_refuse_promotion = !link.is_outdated() || !replica.is_up_to_date();
+    let would_refuse_promotion = match current.fencing {
+        Fencing::ResourceOnly => !link.is_outdated() || !replica.is_up_to_date(),
+        // The handler is left its say, except where it has none to give: it never vouches for a
+        // disk that is only Consistent, and a tiebreaker has no data that could be newer.
+        Fencing::Stonith => !replica.is_up_to_date() || (link.is_diskless && !link.is_outdated()),
+        _ => false,
+    };
     let mut options = current.clone();
-    if would_refuse_promotion && current.fencing == Fencing::ResourceOnly {
+    if would_refuse_promotion {
         options.fencing = Fencing::DontCare;
     }
     options

@@ -1,0 +1,61 @@
+//! Changes what the cluster knows of a host: its [attributes], and whether its fence stands.
+//!
+//! `node` is always the name that the cluster has for the host.
+//!
+//! [attributes]: crate::core::cluster::attributes
+
+use crate::core::cluster::attributes::{FAILED_OVER, old_data_name};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::status_file::Moment;
+use crate::host::observe::cluster_status::run_tool;
+use crate::system::System;
+
+pub(crate) fn set_attribute(
+    system: &dyn System,
+    node: &HostName,
+    name: &str,
+    value: &str,
+) -> Result<(), Message> {
+    let words = ["--node", node.as_str(), "--name", name, "--update", value];
+    run_tool(system, "crm_attribute", &words).map(drop)
+}
+
+pub(crate) fn remove_attribute(
+    system: &dyn System,
+    node: &HostName,
+    name: &str,
+) -> Result<(), Message> {
+    let words = ["--node", node.as_str(), "--name", name, "--delete"];
+    run_tool(system, "crm_attribute", &words).map(drop)
+}
+
+/// Writes the note that `node` has old data, because this host continues without it.
+pub(crate) fn note_old_data(
+    system: &dyn System,
+    us: &HostName,
+    node: &HostName,
+    resource: &ResourceName,
+) -> Result<(), Message> {
+    set_attribute(
+        system,
+        node,
+        &old_data_name(resource),
+        &author_and_time(system, us),
+    )
+}
+
+fn author_and_time(system: &dyn System, us: &HostName) -> String {
+    format!("{us} {}", Moment::from(system.now()))
+}
+
+/// Makes the cluster forget the fence, because its host may run domUs again.
+pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
+    system.log(&format!(
+        "{node} is up again, so its fence no longer counts"
+    ));
+    // If this stayed, the next fence would pass for done.
+    remove_attribute(system, node, FAILED_OVER)?;
+    let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];
+    run_tool(system, "stonith_admin", &history).map(drop)
+}
