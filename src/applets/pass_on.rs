@@ -9,6 +9,7 @@ use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 
 use crate::applets::{migrate, xen_migrate};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::exit::combined_exit;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::placement::is_own_entry;
@@ -19,7 +20,6 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inspect};
 use crate::host::placement;
 use crate::host::store::{history, migrate_tab, status_file};
-use crate::migration::recover;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::System;
@@ -79,7 +79,7 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
             failure.exit
         }));
     }
-    Some(recover::combined_exit(&exits).code())
+    Some(combined_exit(&exits).code())
 }
 
 fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {

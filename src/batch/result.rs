@@ -9,10 +9,10 @@ use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BlockedDomu;
 use crate::core::event::{Event, RunSummary};
 use crate::core::exit::Exit;
+use crate::core::exit::combined_exit;
 use crate::core::fleet::Dependent;
 use crate::core::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
-use crate::migration::recover;
 use std::collections::BTreeSet;
 
 /// How a run has ended.
@@ -168,7 +168,7 @@ impl BatchResult {
         let has_crashes = !self.crashes.is_empty();
         // `exits` includes the domUs that have crashed.
         let has_other_domus = exits.len() > self.crashes.len();
-        match recover::combined_exit(&exits) {
+        match combined_exit(&exits) {
             // A domU that crashed on its target has left this host all the same. So if there were
             // other domUs too, the run counts as partly done.
             Exit::Failed if has_crashes && has_other_domus => Exit::PartlyFailed,

@@ -71,6 +71,7 @@ while its host still responds on the network: power that one off, and repeat.
 At a terminal it asks whether the host is switched off.
 Writes made on the dead host after the link was lost will be lost.
 The host then counts as dead until it answers: domUs start here without it.
+ALL also lets stalled domUs go on, and tells the cluster.
 
 Examples:
   xen-migrate failover web --reason 'dom0-beta: unplugged' --dry-run
@@ -114,6 +115,9 @@ pub struct FailoverArgs {
     /// With ALL: take back that the host is dead, and start nothing
     #[arg(long, conflicts_with_all = ["dry_run", "except", "dead", "accept_old_data"])]
     pub not_dead: bool,
+    /// Print the result for each domU as JSON; needs --yes or --dry-run
+    #[arg(long, hide_short_help = true, conflicts_with_all = ["not_dead", "results"])]
+    pub json: bool,
     // `failover ALL` runs one process for each domU, and passes it these hidden options.
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
@@ -127,6 +131,12 @@ pub struct FailoverArgs {
     /// Start only what the cluster proves to be safe
     #[arg(long, hide = true, conflicts_with_all = ["accept_old_data", "power_off"])]
     pub unattended: bool,
+    /// Do not wait for this host: the cluster has lost it, and a probe has just found it silent
+    #[arg(long, hide = true, value_name = "HOST", value_parser = host, requires = "unattended")]
+    pub silent: Vec<HostName>,
+    /// Send the result to the failover that this is a part of
+    #[arg(long, hide = true)]
+    pub results: bool,
     #[command(flatten)]
     pub part: FailoverPart,
     #[command(flatten)]
@@ -142,6 +152,9 @@ pub struct FailoverPart {
     /// Start nothing, and save that the hosts are dead
     #[arg(long, hide = true, requires = "host", conflicts_with = "share")]
     pub only_declare: bool,
+    /// Start nothing, end the stalls, and tell the cluster of --except
+    #[arg(long, hide = true, requires = "host", conflicts_with_all = ["share", "only_declare", "fleet", "power_off"])]
+    pub only_prepare: bool,
     /// Have that host do it
     #[arg(long, hide = true, value_name = "HOST", value_parser = host)]
     pub on: Option<HostName>,
@@ -149,7 +162,7 @@ pub struct FailoverPart {
 
 impl FailoverPart {
     pub(crate) fn is_part(&self) -> bool {
-        !self.share.is_empty() || self.only_declare
+        !self.share.is_empty() || self.only_declare || self.only_prepare
     }
 }
 

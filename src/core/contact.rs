@@ -49,6 +49,9 @@ pub(crate) enum Ability {
     DataGenerations,
     /// It takes lists of domUs, and configs on standard input.
     Lists,
+    /// Its part of a failover sends a result for each domU, ends stalls, and need not probe a fenced
+    /// host again. In a cluster it heeds the `--except` of a typed failover.
+    FailoverResults,
 }
 
 /// How a host sends a domU.
@@ -101,6 +104,7 @@ impl Release {
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
+            Ability::FailoverResults => Release::Current,
         };
         self >= since
     }

@@ -3,6 +3,8 @@
 use crate::core::advice::{self, Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::{Message, ToMessage};
+use crate::core::stored_note::StoredNote;
+use serde::{Deserialize, Serialize};
 
 /// How a command has ended. A command with several steps combines their results with
 /// [`Exit::combined_with`].
@@ -52,9 +54,30 @@ impl Exit {
     }
 }
 
+/// The exit code for several domUs: [`Exit::PartlyFailed`] if only some succeeded, else the worst.
+/// `Exit::max` would go by the numbers of the codes. Here a failure that changed nothing is better
+/// than one that did.
+pub(crate) fn combined_exit(exits: &[Exit]) -> Exit {
+    let rank = |exit: &Exit| match exit {
+        Exit::Done => 0,
+        Exit::Usage => 1,
+        Exit::Refused => 2,
+        Exit::Unreachable => 3,
+        Exit::Failed => 4,
+        Exit::PartlyFailed => 5,
+        Exit::Undecided => 6,
+    };
+    match exits.iter().copied().max_by_key(rank) {
+        None | Some(Exit::Done) => Exit::Done,
+        Some(_) if exits.contains(&Exit::Done) => Exit::PartlyFailed,
+        Some(worst) => worst,
+    }
+}
+
 /// An error that ends a command early, with its exit code. It may also be a refusal: `exit` tells
 /// whether something may have been changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredFailure", into = "StoredFailure")]
 pub struct Failure {
     pub exit: Exit,
     pub(crate) diagnostic: Box<Diagnostic>,
@@ -85,6 +108,14 @@ impl Failure {
         text
     }
 
+    /// What went wrong, with its subject, and the advice.
+    pub(crate) fn to_note(&self) -> Note {
+        Note::new(
+            self.diagnostic.headline(),
+            self.diagnostic.note.advice.clone(),
+        )
+    }
+
     pub(crate) fn with_advice(mut self, advice: Advice) -> Failure {
         self.diagnostic.note.advice.push(advice);
         self
@@ -103,10 +134,53 @@ impl Failure {
     }
 }
 
+/// A [`Failure`] in a file, or on its way to another process.
+#[derive(Serialize, Deserialize)]
+struct StoredFailure {
+    exit: i32,
+    note: StoredNote,
+}
+
+impl From<Failure> for StoredFailure {
+    fn from(failure: Failure) -> StoredFailure {
+        StoredFailure {
+            exit: failure.exit.code(),
+            note: StoredNote::of(&failure.to_note()),
+        }
+    }
+}
+
+impl From<StoredFailure> for Failure {
+    fn from(stored: StoredFailure) -> Failure {
+        Failure::of_note(Exit::from_code(stored.exit), stored.note.to_note())
+    }
+}
+
 /// The result of a command, or of a step that can end it.
 pub type CommandResult<T = Exit> = Result<T, Failure>;
 
 /// A failure with [`Exit::Failed`]: something may have been changed.
 pub fn failed(why: impl ToMessage) -> Failure {
     Failure::new(Exit::Failed, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_several_that_all_went_wrong_the_worst_counts() {
+        for (ends, exit) in [
+            (vec![Exit::Done, Exit::Done], Exit::Done),
+            (vec![Exit::Refused, Exit::Failed], Exit::Failed),
+            (
+                vec![Exit::Undecided, Exit::Failed, Exit::Unreachable],
+                Exit::Undecided,
+            ),
+            (vec![Exit::Done, Exit::Refused], Exit::PartlyFailed),
+            (vec![Exit::Refused], Exit::Refused),
+        ] {
+            assert_eq!(combined_exit(&ends), exit, "{ends:?}");
+        }
+    }
 }

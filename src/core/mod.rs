@@ -146,6 +146,7 @@ pub mod drbd;
 pub(crate) mod event;
 pub mod exit;
 pub mod failover;
+pub mod failover_result;
 pub(crate) mod fencing;
 pub(crate) mod file_error;
 pub mod fleet;

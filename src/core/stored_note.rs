@@ -36,6 +36,42 @@ pub(crate) mod as_lines {
     }
 }
 
+/// For `#[serde(with)]`: messages as 0.5.0 has them in the record of a fence.
+pub(crate) mod as_paragraphs {
+    use crate::core::message::Message;
+    use crate::msg;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Paragraph {
+        text: String,
+        command: Option<String>,
+    }
+
+    pub(crate) fn serialize<S: Serializer>(
+        messages: &[Message],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(messages.iter().map(|message| Paragraph {
+            text: message.english(),
+            command: None,
+        }))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<Message>, D::Error> {
+        let mut messages = Vec::new();
+        for Paragraph { text, command } in Vec::deserialize(deserializer)? {
+            messages.push(match command {
+                Some(command) => msg!("{}: {}", text, Message::command(command)),
+                None => Message::plain(text),
+            });
+        }
+        Ok(messages)
+    }
+}
+
 /// For `#[serde(deserialize_with)]`: a message as older releases have it in the boot state.
 pub(crate) fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
     String::deserialize(deserializer).map(Message::of_older_release)

@@ -5,7 +5,6 @@ use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::selection::start_order;
-use crate::host::context::Context;
 use crate::msg;
 use std::collections::HashMap;
 
@@ -48,12 +47,4 @@ pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
     // `None` stands for the config on this host.
     let reason = domu.skip_reason_for_other_disks(None)?;
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
-}
-
-/// Names the domUs of the dead hosts for which no host that has answered has a config.
-pub(super) fn report_domus_without_config(context: Context<'_>, domus: &[DomuName]) {
-    for domu in domus {
-        let why = msg!("no host that answers has its config");
-        context.err(msg!("{} may be down, and cannot be started: {}", domu, why));
-    }
 }

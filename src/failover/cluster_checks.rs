@@ -3,20 +3,85 @@
 //! Every failover heeds its notes of old data. One without a person also needs its proof that the
 //! dead hosts are off, and have confirmed no write that is missing here.
 
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Note;
+use super::tell_cluster::own_cluster;
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::status::NodeState;
 use crate::core::cluster::unattended::DisksWithoutPeers;
 use crate::core::command::OwnCommand;
+use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::FailoverPlan;
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
+use crate::failover::job::Job;
+use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::before_joining;
 use crate::msg;
-use crate::system::System;
+use crate::system::{SleepEnd, System};
+use std::time::Duration;
+
+/// How long Corosync may take to notice a death.
+const TIME_TO_NOTICE: Duration = Duration::from_secs(60);
+
+/// Refuses if the cluster goes on hearing one of these hosts. That is a sign of life like any other.
+pub(super) fn wait_until_lost(context: Context<'_>, dead: &[HostName]) -> CommandResult<()> {
+    let system = context.system;
+    let until = system.clock() + TIME_TO_NOTICE;
+    let mut is_first_look = true;
+    while let Some(note) = heard_by_cluster(system, dead) {
+        if std::mem::take(&mut is_first_look) {
+            context.warn(msg!("Waiting up to a minute: {} ...", note.what));
+        }
+        if system.clock() >= until || context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted
+        {
+            let text = msg!("{}.\nNo changes made.", note.what);
+            return Err(Failure::of_note(
+                Exit::Refused,
+                Note::new(text, note.advice),
+            ));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option<Note> {
+    let status = own_cluster(system)?;
+    let node = dead
+        .iter()
+        .filter_map(|host| status.node(host))
+        .find(|node| node.state == NodeState::Online)?;
+    let advice = Advice::Do(msg!("Switch it off, and try again in half a minute."));
+    Some(Note::new(
+        msg!("{} is still heard by the cluster", node.name),
+        [advice],
+    ))
+}
+
+/// These resources without the `dead` hosts. A host has a say only on those of which it has a disk.
+pub(super) fn disks_without<'a>(
+    drbd: &DrbdState,
+    resources: &'a [ResourceName],
+    dead: &'a [HostName],
+) -> DisksWithoutPeers<'a> {
+    let mut dead_hosts = Vec::new();
+    for host in dead {
+        let has_disk = |name: &&ResourceName| {
+            drbd.absent_links(name)
+                .iter()
+                .any(|link| link.may_lead_to(host))
+        };
+        dead_hosts.push((host, resources.iter().filter(has_disk).collect()));
+    }
+    DisksWithoutPeers {
+        dead_hosts,
+        resources,
+        has_shared_resource: false,
+        unprotected_here: cluster_status::unprotected_in_file(drbd),
+    }
+}
 
 pub(super) enum ClusterVerdict {
     NoObjection,
@@ -29,6 +94,7 @@ pub(super) enum ClusterVerdict {
 pub(super) fn ask(
     system: &dyn System,
     us: &HostName,
+    domu: &DomuName,
     disks: &DisksWithoutPeers<'_>,
     is_unattended: bool,
 ) -> ClusterVerdict {
@@ -52,6 +118,14 @@ pub(super) fn ask(
     if !is_unattended {
         return ClusterVerdict::NoObjection;
     }
+    // The operator may have typed that since the cluster's failover has begun.
+    if disks
+        .dead_hosts
+        .iter()
+        .any(|(host, _)| attributes.excepted_domus(host).contains(domu))
+    {
+        return ClusterVerdict::NeedsPerson(msg!("--except has left it out"));
+    }
     let status = cluster_status::status(system).unwrap_or_default();
     let objection = disks.why_it_needs_a_person(&status, &attributes);
     objection.map_or(ClusterVerdict::NoObjection, ClusterVerdict::NeedsPerson)
@@ -60,7 +134,7 @@ pub(super) fn ask(
 /// For the failover of one domU: returns a warning, or the reason to refuse.
 pub(super) fn check_start(
     system: &dyn System,
-    args: &FailoverArgs,
+    job: &Job,
     drbd: &DrbdState,
     snapshot: &DomuSnapshot,
     plan: &FailoverPlan,
@@ -77,14 +151,25 @@ pub(super) fn check_start(
     }
 
     let resources = &plan.dead_peer_resources;
+    // `failover ALL` has asked this for all its domUs.
+    if plan.permit.cause() == StartCause::Failover
+        && !resources.is_empty()
+        && let Some(note) = heard_by_cluster(system, &plan.dead_hosts)
+    {
+        return Err(note);
+    }
     let mut shared = snapshot.shared_replicas.iter();
     let disks = DisksWithoutPeers {
-        dead_hosts: &plan.dead_hosts,
-        resources,
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
-        unprotected_here: cluster_status::unprotected_in_file(drbd),
+        ..disks_without(drbd, resources, &plan.dead_hosts)
     };
-    match ask(system, &snapshot.host, &disks, args.unattended) {
+    match ask(
+        system,
+        &snapshot.host,
+        &snapshot.domu,
+        &disks,
+        job.is_unattended(),
+    ) {
         ClusterVerdict::NoObjection => Ok(None),
         ClusterVerdict::NotAsked(why) => Ok(Some(msg!(
             "Warning: cannot ask the cluster whether the data here is old: {}",
@@ -93,10 +178,10 @@ pub(super) fn check_start(
         ClusterVerdict::OldData(why) if plan.permit.cause() == StartCause::Failover => {
             Ok(Some(msg!("WARNING: {}.", why)))
         }
-        ClusterVerdict::OldData(why) => {
+        ClusterVerdict::OldData(why) | ClusterVerdict::NeedsPerson(why) => {
             let by_name = OwnCommand::Failover {
                 domu: &snapshot.domu,
-                dead: &args.dead,
+                dead: &job.dead,
                 reason: None,
             };
             Err(Note::new(
@@ -104,6 +189,5 @@ pub(super) fn check_start(
                 [by_name.as_fix_if(msg!("its last writes may be lost"))],
             ))
         }
-        ClusterVerdict::NeedsPerson(why) => Err(why.into()),
     }
 }

@@ -9,7 +9,6 @@
 use super::abandoned;
 use super::cluster_checks::{self, ClusterVerdict};
 use crate::core::advice::Advice;
-use crate::core::cluster::unattended::DisksWithoutPeers;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::DrbdVersion;
@@ -20,7 +19,6 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
@@ -74,7 +72,7 @@ pub(super) fn save_declaration(
         ));
         // Two domUs may read the same disk, so it can be in both sets. Then its proof counts.
         uncovered.retain(|name| !covered.contains_key(name));
-        let dead = DeadHost {
+        let mut dead = DeadHost {
             host: host.clone(),
             since: Moment::from(system.now()),
             declared_by: history::requester(context).unwrap_or_else(|| us.to_string()),
@@ -82,6 +80,18 @@ pub(super) fn save_declaration(
             disks: covered,
             domus: declaration.domus.clone(),
         };
+        // The cluster may know of the death only from the operator, whose word stays on record.
+        if declaration.is_unattended
+            && let Some(earlier) = dead_hosts::read(system)
+                .into_iter()
+                .find(|it| it.host.same_host(host))
+        {
+            dead = DeadHost {
+                disks: dead.disks,
+                domus: dead.domus,
+                ..earlier
+            };
+        }
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
@@ -261,14 +271,9 @@ fn begin_data_generations(
         return Err(failed(msg!("DRBD has changed meanwhile")));
     }
     // A later start would take the disks for the newest, without a word.
-    let without_peers = DisksWithoutPeers {
-        dead_hosts: hosts,
-        resources: disks,
-        has_shared_resource: false,
-        unprotected_here: cluster_status::unprotected_in_file(drbd),
-    };
+    let without_peers = cluster_checks::disks_without(drbd, disks, hosts);
     if let ClusterVerdict::OldData(why) | ClusterVerdict::NeedsPerson(why) =
-        cluster_checks::ask(system, us, &without_peers, declaration.is_unattended)
+        cluster_checks::ask(system, us, domu, &without_peers, declaration.is_unattended)
     {
         return Err(failed(why));
     }

@@ -3,14 +3,14 @@
 
 use super::cluster_checks;
 use super::silence;
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::{Domu, Fleet, HostAnswer};
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
+use crate::failover::job::Job;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -71,7 +71,7 @@ pub(super) fn check_failover<'a>(
     host_state: &HostState,
     planned: &'a PlannedStart,
     cause: StartCause,
-    args: &FailoverArgs,
+    job: &Job,
 ) -> CommandResult<CheckedFailover<'a>> {
     let system = context.system;
     let wanted = WantedStart {
@@ -82,17 +82,15 @@ pub(super) fn check_failover<'a>(
     };
     // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
     // That is skipped here, because `ask_hosts_and_plan` tries them anyway.
-    let inquiry =
-        &mut StartInquiry::new(system, host_state).skipping_absent_hosts(host_state, planned);
+    let inquiry = &mut StartInquiry::new(system, host_state)
+        .with_silent_hosts(&job.silent)
+        .skipping_absent_hosts(host_state, planned);
     let boot_state = autostart_files::boot_state(system, context.console);
     let gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let (mut plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, args)?;
-    let warning =
-        cluster_checks::check_start(system, args, &gate.host_state.drbd, &snapshot, &plan)
-            .map_err(|note| {
-                FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &args.dead)
-            })?;
+    let (mut plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, job)?;
+    let warning = cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &plan)
+        .map_err(|note| FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead))?;
     plan.warnings.extend(warning);
     Ok(CheckedFailover {
         gate,
@@ -103,16 +101,12 @@ pub(super) fn check_failover<'a>(
 }
 
 /// The facts for a failover that this host knows without asking another one.
-pub(super) fn local_facts(
-    system: &dyn System,
-    gate: &StartCheck<'_>,
-    args: &FailoverArgs,
-) -> LocalFacts {
+pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job) -> LocalFacts {
     let disks = gate.wanted.own_resources();
     // A disk that is only Consistent still has the newest data if it is ahead of all absent hosts,
     // and those are declared dead. Pacemaker has its own rules for absent hosts, and ignores that.
     let mut consistent_but_newest_disks = Vec::new();
-    if !gate.wanted.cause.is_for_cluster() && !args.unattended {
+    if !gate.wanted.cause.is_for_cluster() && !job.is_unattended() {
         for name in &disks {
             if gate.host_state.drbd.is_consistent_but_newest(system, name) {
                 consistent_but_newest_disks.push(name.clone());
@@ -122,7 +116,7 @@ pub(super) fn local_facts(
     LocalFacts {
         disks,
         consistent_but_newest_disks,
-        accepts_old_data: args.accept_old_data,
+        accepts_old_data: job.accepts_old_data,
         permit: gate.permit.clone(),
     }
 }
@@ -133,24 +127,25 @@ fn ask_hosts_and_plan(
     context: Context<'_>,
     gate: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
-    args: &FailoverArgs,
+    job: &Job,
 ) -> CommandResult<(FailoverPlan, Fleet)> {
-    let local = local_facts(context.system, gate, args);
+    let local = local_facts(context.system, gate, job);
     let name = &snapshot.domu;
-    let mut fleet = ask_hosts(context, gate, snapshot, &local, args)?;
+    let mut fleet = ask_hosts(context, gate, snapshot, &local, job)?;
+    fleet.take_for_probed(&job.silent);
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
     // ends then, because even a witness that fails to answer counts as asked.
     loop {
         // The other processes of a `failover ALL` must learn if a host that is named as dead has
         // responded, to this host or to a witness. This comes first, because a refusal returns.
-        silence::share_responses(context.system, &fleet, &args.dead);
+        silence::share_responses(context.system, &fleet, &job.dead);
         let decision = failover::decide(&FailoverFacts {
             fleet: &fleet,
             domu: &fleet.domu(name),
             local: &local,
-            named_dead: &args.dead,
+            named_dead: &job.dead,
         });
-        match decision.map_err(|refusal| refusal.failure(name, &args.dead))? {
+        match decision.map_err(|refusal| refusal.failure(name, &job.dead))? {
             FailoverDecision::Start(plan) => return Ok((plan, fleet)),
             FailoverDecision::AskWitnesses(dead) => {
                 fleet::ask_witnesses(context.system, &mut fleet, &dead);
@@ -166,7 +161,7 @@ fn ask_hosts(
     gate: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
     local: &LocalFacts,
-    args: &FailoverArgs,
+    job: &Job,
 ) -> CommandResult<Fleet> {
     let mut resources = local.disks.clone();
     for resource in &snapshot.shared_replicas {
@@ -181,14 +176,10 @@ fn ask_hosts(
         }],
         // Even a login that is refused shows that a host is not dead.
         without_key: WithoutKey::ConnectAnyway,
-        earlier_failures: args
-            .denied_by
-            .iter()
-            .map(HostAnswer::of_denied_key)
-            .collect(),
-        said_to_be_dead: args.dead.clone(),
+        earlier_failures: job.earlier_failures(),
+        said_to_be_dead: job.hosts_to_probe(),
     };
-    let mut to_ask = args.dead.clone();
+    let mut to_ask = job.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
         // A tiebreaker is a host without a disk, which only counts for the quorum. It need not
         // answer: it may have no xen-drbd, and DRBD shows that it does not run the domU.

@@ -4,6 +4,8 @@
 //! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
 //! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.
 //! `fleet_wide/` has all survivors do that side by side.
+//!
+//! Every form takes a [`Job`], and adds to a [`FailoverResult`]. It fails only if it ends early.
 
 mod abandoned;
 mod by_lists;
@@ -11,6 +13,7 @@ mod cluster_checks;
 mod declare;
 mod facts;
 mod fleet_wide;
+mod job;
 mod one;
 mod overlooked;
 mod power_off;
@@ -18,98 +21,176 @@ mod queue;
 mod report;
 mod running;
 mod silence;
+mod stalls;
 mod start;
 mod take_back;
+mod tell_cluster;
 mod unfinished;
+mod views;
 mod whole_host;
 
-use crate::cli::common;
-use crate::cli::common::{BadValue, Verbosity};
-use crate::cli::migrate::DomuArgument;
-use crate::cli::xen_migrate::{FailoverArgs, FailoverPart};
+pub(crate) use views::log_result;
+
+use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
-use crate::core::command::{OwnCommand, REASON_PLACEHOLDER};
+use crate::core::cluster::unattended::FenceRecord;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::message::Message;
+use crate::core::failover_result::FailoverResult;
 use crate::core::names::{DomuName, HostName};
 use crate::core::start::StartCause;
 use crate::host::context::Context;
-use crate::host::observe::{cluster_status, conflicts};
+use crate::host::observe::{cluster_status, conflicts, hostname};
 use crate::host::store::maintenance;
 use crate::migration::verbosity::{self, VerbosityFilter};
 use crate::msg;
 use crate::system::To;
+use crate::system::console::RedirectedConsole;
+use job::{Job, Reader, Voucher, Work};
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
-    verbosity::run_with(context, args.verbosity, &|context| dispatch(context, args))
+    verbosity::run_with(context, args.verbosity, &|context| {
+        run_command(context, &Job::from_args(args)?)
+    })
 }
 
-/// Checks the combination of options, and runs the form of the command that they ask for.
-fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
-    let reason = args.reason.trim();
-    let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
-    if args.not_dead {
-        return match (&args.which, &args.host) {
-            (DomuArgument::All, Some(host)) => take_back::run(context, host),
-            _ => usage(msg!("--not-dead goes with: ALL --host HOST")),
-        };
+fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
+    let console = context.console;
+    match &job.work {
+        Work::TakeBack => return take_back::run(context, job.host()),
+        Work::Part {
+            part,
+            on: Some(host),
+        } => return fleet_wide::pass_on(context, job, part, host),
+        _ => {}
     }
-    if reason.is_empty() && !args.power_off {
-        return usage(msg!(
-            "--reason: say in a few words how you know that its host is dead"
-        ));
+    // With `--json`, standard output has nothing else.
+    let beside_json =
+        |to, line: &str| console.say(if to == To::Out { To::Warning } else { to }, line);
+    let beside_json = RedirectedConsole::new(console, &beside_json);
+    let context = match job.reader {
+        Reader::Script => Context {
+            console: &beside_json,
+            ..context
+        },
+        Reader::Person | Reader::Parent => context,
+    };
+
+    let mut result = FailoverResult::default();
+    if let Err(failure) = perform(context, job, &mut result) {
+        context.err(failure.text());
+        result.problems.push(failure);
     }
-    if !reason.is_empty()
-        && let Err(BadValue(why)) = common::reason(reason)
-    {
-        return usage(msg!("--reason: {}", why));
+    if matches!(job.work, Work::AllHere | Work::AllInFleet) && !job.is_dry_run {
+        log_result(context.system, job.host(), &result);
     }
-    if reason == REASON_PLACEHOLDER {
-        return usage(msg!(
-            "--reason: instead of '...', say how you know that its host is off"
-        ));
-    }
-    match (&args.which, &args.host) {
-        (DomuArgument::All, Some(dead)) if args.part.is_part() => {
-            fleet_wide::run_part(context, args, dead)
+    match job.reader {
+        Reader::Person => {}
+        Reader::Script => console.say(To::Machine, &views::json(job, &result)),
+        Reader::Parent => {
+            for line in views::lines_for_parent(&result) {
+                console.say(To::Machine, &line);
+            }
         }
-        (DomuArgument::All, Some(dead)) if args.power_off => power_off::run(context, args, dead),
-        (DomuArgument::All, Some(dead)) => run_for_host(context, args, dead),
-        (DomuArgument::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
-        (DomuArgument::Domu(_), Some(host)) => {
-            let failure = Failure::new(Exit::Usage, msg!("--host goes with ALL"));
-            Err(failure.with_advice(Advice::failover_all_if_dead(host)))
-        }
-        (DomuArgument::Domu(_), None) if !args.except.is_empty() => {
-            usage(msg!("--except goes with ALL"))
-        }
-        (DomuArgument::Domu(_), None) if args.fleet => usage(msg!("--fleet goes with ALL")),
-        (DomuArgument::Domu(_), None) if args.power_off => usage(msg!("--power-off goes with ALL")),
-        (DomuArgument::Domu(domu), None) => {
-            refuse_if_clustered(context, domu)?;
-            // `failover ALL` runs a process for each domU, and marks it with this hidden option.
-            let is_part_of_failover_all = args.only_up_to_date;
-            let cause = if is_part_of_failover_all {
-                StartCause::FailoverAll
-            } else {
-                StartCause::Failover
-            };
-            let exit = one::run(context, domu, args, cause)?;
+    }
+    Ok(result.exit())
+}
+
+fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
+    if let Some(domu) = job.domu() {
+        run_for_domu(context, job, domu, result)
+    } else if let Work::Part { part, .. } = &job.work {
+        fleet_wide::run_part(context, job, part, result)
+    } else if job.voucher == Voucher::Switch {
+        power_off::run(context, job, result)
+    } else {
+        run_for_host(context, job, result)
+    }
+}
+
+fn run_for_domu(
+    context: Context<'_>,
+    job: &Job,
+    domu: &DomuName,
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    let us = hostname::host(context.system)?;
+    let cause = match job.work {
+        Work::DomuOfAll { .. } => StartCause::FailoverAll,
+        _ => StartCause::Failover,
+    };
+    match refuse_if_clustered(context, domu).and_then(|()| one::run(context, domu, job, cause)) {
+        Ok(exit) => {
+            result.started(domu, &us);
+            note_end_of_cleanup(result, &us, exit);
             // `failover ALL` warns once for all its domUs.
-            if !is_part_of_failover_all {
+            if cause == StartCause::Failover {
                 warn_of_maintenance(context);
             }
-            Ok(exit)
         }
+        Err(failure) => {
+            context.err(failure.text());
+            result.tried_in_vain(domu, &us, failure);
+        }
+    }
+    Ok(())
+}
+
+/// For the steps after the starts, which print their own errors.
+fn note_end_of_cleanup(result: &mut FailoverResult, us: &HostName, exit: Exit) {
+    if exit != Exit::Done {
+        let text = msg!("{} could not finish what has to follow a failover.", us);
+        result
+            .problems
+            .push(Failure::new(exit, text).with_advice(OwnCommand::Check.as_see()));
     }
 }
 
 /// Starts the domUs of a dead host, here or on all survivors.
-fn run_for_host(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    if args.fleet {
-        return fleet_wide::run(context, args, dead);
+fn run_for_host(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
+    if job.is_for_fleet() {
+        return fleet_wide::run(context, job, result);
     }
-    whole_host::run(context, args, dead).inspect(|_| warn_of_maintenance(context))
+    whole_host::run(context, job, result).inspect(|()| warn_of_maintenance(context))
+}
+
+/// The failover of a host that our cluster has fenced: on all survivors, or only on this one. Its
+/// warnings and errors go to the log.
+pub(crate) fn after_fence(
+    context: Context<'_>,
+    fence: &FenceRecord,
+    is_for_fleet: bool,
+) -> FailoverResult {
+    let (system, dead) = (context.system, &fence.host);
+    let work = if is_for_fleet {
+        Work::AllInFleet
+    } else {
+        Work::AllHere
+    };
+    let job = Job {
+        started_before: fence
+            .result
+            .iter()
+            .flat_map(FailoverResult::started_domus)
+            .collect(),
+        ..Job::after_fence(work, vec![dead.clone()], "the cluster has fenced it")
+    };
+    let to_log = |to, text: &str| {
+        if to == To::Err {
+            text.lines()
+                .for_each(|line| system.log(&format!("failover of {dead}: {line}")));
+        }
+    };
+    let context = Context {
+        console: &RedirectedConsole::new(context.console, &to_log),
+        requester: Some("Pacemaker"),
+        ..context
+    };
+    let mut result = FailoverResult::default();
+    if let Err(failure) = run_for_host(context, &job, &mut result) {
+        result.problems.push(failure);
+    }
+    result
 }
 
 /// Warns if this host is in maintenance. A failover starts domUs during a maintenance, but nothing
@@ -155,36 +236,15 @@ pub(crate) fn start_after_fencing(
     domu: &DomuName,
     fenced: Vec<HostName>,
 ) -> CommandResult {
+    let work = Work::DomuOfPacemaker(domu.clone());
+    let job = Job::after_fence(work, fenced, "the cluster has fenced its host");
     let console = VerbosityFilter {
         console: context.console,
-        verbosity: Verbosity {
-            verbose: false,
-            quiet: true,
-        },
+        verbosity: job.verbosity,
     };
     let context = Context {
         console: &console,
         ..context
     };
-    // No operator is there to confirm anything, or to accept old data.
-    let args = FailoverArgs {
-        which: DomuArgument::Domu(domu.clone()),
-        reason: "the cluster has fenced its host".to_string(),
-        host: None,
-        except: vec![],
-        yes: true,
-        dead: fenced,
-        dry_run: false,
-        accept_old_data: false,
-        not_dead: false,
-        only_up_to_date: true,
-        after: vec![],
-        denied_by: vec![],
-        fleet: false,
-        power_off: false,
-        unattended: false,
-        part: FailoverPart::default(),
-        verbosity: console.verbosity,
-    };
-    one::run(context, domu, &args, StartCause::Fenced)
+    one::run(context, domu, &job, StartCause::Fenced)
 }

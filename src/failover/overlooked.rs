@@ -1,21 +1,27 @@
 //! Reports the domUs that may be down although `failover ALL` has not selected them, for example
 //! because a host has not answered, a DRBD resource is down, or a config cannot be read.
 //!
-//! Nothing is started here. A `report_` function returns whether a domU that should run may be
-//! down, and a `warn_` function only prints. `dead` are the hosts that the failover is for.
+//! Nothing is started here. A `report_` function adds to the result, and a `warn_` function only
+//! prints. `dead` are the hosts that the failover is for.
 
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
+use super::report::commands::failover_all_for;
+use super::report::{report_left_off, report_not_tried, report_problem};
+use super::tell_cluster::own_cluster;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
+use crate::core::inventory::Reachability;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::notes::StopMark;
 use crate::core::replication::connect;
+use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostStateCache;
+use crate::host::peers;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::store::autostart_files;
@@ -29,30 +35,30 @@ use std::cell::LazyCell;
 /// `--except`.
 pub(super) fn report_overlooked_domus(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     fleet: &Fleet,
-    dead: &[HostName],
     known: &[Domu<'_>],
-) -> bool {
-    let mut may_be_down = report_incomplete_answers(context, fleet, dead);
-    may_be_down |= report_down_resources(context, args, fleet, dead, known);
-    may_be_down |= report_floating_peers(context, dead, known);
+    result: &mut FailoverResult,
+) {
+    let dead = job.failed_hosts();
+    report_incomplete_answers(context, fleet, dead, result);
+    report_down_resources(context, job, fleet, dead, known, result);
+    report_floating_peers(context, dead, known, result);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
-    warn_of_hangs(context, &fleet.here.host, known);
-    may_be_down
+    warn_of_hangs(context, fleet, &job.dead, known);
 }
 
 /// Reports each domU that has a resource with a dead host, if that resource is down on a host that
-/// has answered. Returns whether one of these domUs should run.
+/// has answered.
 fn report_down_resources(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     fleet: &Fleet,
     dead: &[HostName],
     known: &[Domu<'_>],
-) -> bool {
-    let mut may_be_down = false;
+    result: &mut FailoverResult,
+) {
     let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
     // The domUs that need no report: the failover could judge them by a disk that is up, the
     // operator has excepted them, or they were reported for an earlier host.
@@ -61,7 +67,7 @@ fn report_down_resources(
         .filter(has_a_disk_up)
         .map(|domu| &domu.name)
         .collect();
-    handled.extend(&args.except);
+    handled.extend(&job.except);
     for inventory in fleet.inventories() {
         // A resource may only seem to be down there. `report_incomplete_answers` has the errors.
         if !inventory.read_errors.is_empty() {
@@ -81,17 +87,20 @@ fn report_down_resources(
                 && !handled.contains(&domu)
             {
                 handled.push(domu);
-                may_be_down |= report_resource_down(context, fleet, domu, name, &inventory.host);
+                report_resource_down(context, fleet, domu, name, &inventory.host, result);
             }
         }
     }
-    may_be_down
 }
 
 /// Reports the domUs that have lost the peer of a `floating` resource, which drbd.conf knows only
 /// by its address. That peer may be the dead host, or one that still runs the domU.
-fn report_floating_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
-    let mut may_be_down = false;
+fn report_floating_peers(
+    context: Context<'_>,
+    dead: &[HostName],
+    domus: &[Domu<'_>],
+    result: &mut FailoverResult,
+) {
     for domu in domus
         .iter()
         .filter(|domu| domu.may_be_orphan_of_floating_peer(dead))
@@ -106,19 +115,23 @@ fn report_floating_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<
             reason: None,
         };
         let advice = failover.as_fix_if(msg!("that is {}", join(dead, ", ")));
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[advice], 2);
-        may_be_down = true;
+        report_not_tried(
+            context,
+            To::Err,
+            [&domu.name],
+            Note::new(text, [advice]),
+            result,
+        );
     }
-    may_be_down
 }
 
-/// Names the hosts that should have reported their domUs and have not, or not completely. Returns
-/// whether a domU may be overlooked because of that.
-fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
-    let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
-    let mut may_be_down = false;
+/// Names the hosts that should have reported their domUs and have not, or not completely.
+fn report_incomplete_answers(
+    context: Context<'_>,
+    fleet: &Fleet,
+    dead: &[HostName],
+    result: &mut FailoverResult,
+) {
     for host in fleet.inventories() {
         // The read errors of another host matter only if it may have a resource with the dead
         // hosts. Without its drbd.conf, that cannot be ruled out.
@@ -126,20 +139,69 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
             host.configured.is_empty() || !resources_mirrored_with(host, dead).is_empty();
         if host.host == fleet.here.host || may_be_affected {
             for what in &host.read_errors {
-                print(msg!("{}: {}", host.host, what));
-                may_be_down = true;
+                report_problem(
+                    context,
+                    cannot_check(msg!("{}: {}", host.host, what)),
+                    result,
+                );
             }
         }
     }
     for (host, no_answer) in fleet.up_without_answer() {
         if !has_host(dead, host) {
-            print(no_answer.describe_with_host(host));
+            let text = cannot_check(no_answer.describe_with_host(host));
             // Without a migration key this host never hears from the others. Then a missing answer
             // is normal, and does not make the result incomplete.
-            may_be_down |= ssh::has_key(context.system, &fleet.here.host);
+            if ssh::has_key(context.system, &fleet.here.host) {
+                report_problem(context, text, result);
+            } else {
+                context.err(text);
+            }
         }
     }
-    may_be_down
+}
+
+fn cannot_check(why: Message) -> Message {
+    msg!("Cannot check whether a domU is down: {}", why)
+}
+
+/// Names the hosts that are silent only to this one: the cluster hears them, or a witness does.
+/// Asking the witnesses takes time, so this comes after the starts.
+pub(super) fn report_cut_off_survivors(
+    context: Context<'_>,
+    job: &Job,
+    fleet: &Fleet,
+    result: &mut FailoverResult,
+) {
+    let (mut hosts, mut errors) = (Vec::new(), Vec::new());
+    for asked in fleet.others.iter().chain(&fleet.unrelated_hosts) {
+        let host = &asked.host;
+        let is_dealt_with = has_host(&job.dead, host)
+            || has_host(&job.silent, host)
+            || fleet.here.resource_connected_to(host).is_some();
+        if let Err(no_answer) = &asked.answer
+            && no_answer.is_silence()
+            && !is_dealt_with
+        {
+            hosts.push(host.clone());
+            errors.push(no_answer.describe_with_host(host));
+        }
+    }
+    if hosts.is_empty() {
+        return;
+    }
+    let cluster = own_cluster(context.system).unwrap_or_default();
+    let mut reached =
+        peers::ask_witnesses(context.system, &fleet.here.host, &fleet.witnesses(), &hosts);
+    reached.retain(|probe| matches!(probe.reachability, Reachability::Alive(_)));
+    for (host, error) in hosts.iter().zip(errors) {
+        if reached.iter().any(|probe| probe.host == *host)
+            || cluster.node(host).is_some_and(|node| node.has_vote())
+        {
+            let there = failover_all_for(job, fleet, host);
+            report_problem(context, Note::new(cannot_check(error), [there]), result);
+        }
+    }
 }
 
 /// The resources that a host mirrors with the dead ones. A `floating` resource has addresses
@@ -167,7 +229,7 @@ pub(super) fn stopped_on_purpose_message(
     msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
-/// Reports a domU whose resource `name` is down on `host`, and returns whether it should run.
+/// Reports a domU whose resource `name` is down on `host`.
 ///
 /// A resource that is down has not been mirrored, so it may lack the last writes of the dead host.
 /// Without fencing, DRBD will call it UpToDate once it is up, so this is the only warning.
@@ -177,16 +239,22 @@ fn report_resource_down(
     domu: &DomuName,
     name: &ResourceName,
     host: &HostName,
-) -> bool {
+    result: &mut FailoverResult,
+) {
     let why = msg!(
         "DRBD {} is down on {}, and may lack the last writes",
         name,
         host
     );
     if let Some(mark) = fleet.domu(domu).stop_mark().filter(|mark| mark.off) {
-        context.out(stopped_on_purpose_message(context, domu, mark));
+        report_left_off(
+            context,
+            domu,
+            stopped_on_purpose_message(context, domu, mark).into(),
+            result,
+        );
         context.warn(msg!("Warning: {}", why));
-        return false;
+        return;
     }
     let text = msg!("{} may be down, and cannot be started: {}", domu, why);
     // The operator can bring the resource up, if they accept the loss of those writes.
@@ -203,14 +271,19 @@ fn report_resource_down(
     let up = connect::guard_adjust_advice(up, file, None)
         .on(host)
         .as_seen_from(&fleet.here.host);
-    context.console.print_with_advice(To::Err, &text, &[up], 2);
-    true
+    report_not_tried(context, To::Err, [domu], Note::new(text, [up]), result);
 }
 
 /// Warns of guests that hang. A domU whose disk has lost its quorum through the host's death still
-/// counts as running, so the failover does not start it.
-fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
-    for found in domus.iter().flat_map(Domu::problems) {
+/// counts as running, so the failover does not start it. A stall is about to be ended.
+fn warn_of_hangs(context: Context<'_>, fleet: &Fleet, dead: &[HostName], domus: &[Domu<'_>]) {
+    let us = &fleet.here.host;
+    let stalled: Vec<&DomuName> = dead
+        .iter()
+        .flat_map(|host| fleet.domus_stalled_by(host))
+        .collect();
+    let others = domus.iter().filter(|domu| !stalled.contains(&&domu.name));
+    for found in others.flat_map(Domu::problems) {
         if found.problem.is_hang() {
             let note = found.note(us);
             let text = msg!("Warning: {}: {}", found.domu, note.what);
@@ -275,31 +348,33 @@ fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostNa
     }
 }
 
-/// Names the configs that cannot be read, or whose volume cannot be used, and returns whether there
-/// is one, or may be. Their domUs may be those of the dead host.
+/// Names the configs that cannot be read, or whose volume cannot be used. Their domUs may be
+/// those of the dead host.
 pub(super) fn report_broken_configs(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     this_host: HostStateCache,
-) -> bool {
-    let cannot_check = |why: Message| {
-        context.err(msg!(
+    result: &mut FailoverResult,
+) {
+    let mut cannot_check = |why: Message| {
+        let text = msg!(
             "Other domUs may be down: the configs here cannot be checked.\n  {}",
             why
-        ));
+        );
+        report_problem(context, text, result);
     };
     let here = match this_host.inspect(context.system) {
         Ok(here) => here,
         Err(error) => {
             cannot_check(error.message_after_changes());
-            return true;
+            return;
         }
     };
     let boot_configs = match autostart_files::configs(context.system, &here) {
         Ok(configs) => configs,
         Err(why) => {
             cannot_check(why);
-            return true;
+            return;
         }
     };
     let mut unusable = Vec::new();
@@ -312,17 +387,17 @@ pub(super) fn report_broken_configs(
         }
     }
     for (file, why) in &unusable {
-        context.err(msg!(
+        let text = msg!(
             "The domU of {} may be down, and cannot be started:\n  {}",
             file,
             why
-        ));
+        );
+        report_problem(context, text, result);
     }
-    let mut may_be_down = !unusable.is_empty();
     // These configs are valid, but a disk is not there, or only one host at a time can use it.
     let marks = placement::marks(context.system);
     for (domu, why) in here.domus_with_unusable_disk(context.system) {
-        if args.except.contains(domu) {
+        if job.except.contains(domu) {
             continue;
         }
         let text = msg!("{} may be down, and cannot be started: {}", domu, why);
@@ -331,11 +406,14 @@ pub(super) fn report_broken_configs(
         ));
         let mut advice = here.advice_for_missing_disk(context.system, domu);
         advice.push(see);
-        context
-            .console
-            .print_with_advice(To::Err, &text, &advice, 2);
+
         // A domU that was stopped on purpose is named, but does not count.
-        may_be_down |= marks.get(domu).is_none_or(|mark| !mark.off);
+        if marks.get(domu).is_some_and(|mark| mark.off) {
+            context
+                .console
+                .print_with_advice(To::Err, &text, &advice, 2);
+        } else {
+            report_problem(context, Note::new(text, advice), result);
+        }
     }
-    may_be_down
 }

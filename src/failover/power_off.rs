@@ -4,14 +4,16 @@
 //! The failover that follows is the usual one. It still probes the hosts before each start.
 
 use super::run_for_host;
-use super::whole_host;
-use crate::cli::xen_migrate::FailoverArgs;
+use super::tell_cluster;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::failover_result::DomuOutcome;
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::Fleet;
 use crate::core::names::{HostName, join};
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
+use crate::failover::job::Job;
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
 use crate::power::Outcome;
@@ -50,9 +52,14 @@ impl<'a> Victim<'a> {
     }
 }
 
-pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(args, dead));
-    let all_dead = whole_host::named_dead_hosts(args, dead);
+pub(super) fn run(
+    context: Context<'_>,
+    job: &Job,
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    let dead = job.host();
+    let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(job));
+    let all_dead = job.dead.clone();
     let table = power::read_table(context.system).map_err(by_hand)?;
     let mut ways_of_dead = Vec::new();
     for host in &all_dead {
@@ -61,7 +68,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
 
     let (mut guard, fleet) = Guard::for_dead(context, &table, &all_dead)?;
     // An error in the command must come before the power is cut, not after it.
-    fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |_| true)?;
+    fleet::check_except_option(context, &job.except, KnownNames::InFleet(&fleet), |_| true)?;
     let mut silence_limit = SILENCE_LIMIT;
     let mut victims = Vec::new();
     for (host, ways) in ways_of_dead {
@@ -73,24 +80,26 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
             readings,
         };
         if victim.was_off_already() {
-            check_operator_vouches(context, args, &fleet, host)?;
+            check_operator_vouches(context, job, &fleet, host)?;
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
         } else {
-            check_domus_could_start(context, args, &fleet, host)?;
+            check_domus_could_start(context, job, &fleet, host)?;
             guard.check_no_switch_is_swapped(host).map_err(by_hand)?;
         }
         victims.push(victim);
     }
-    if args.dry_run {
-        return dry_run(context, args, dead, &fleet, &victims);
+    if job.is_dry_run {
+        return dry_run(context, job, &fleet, &victims, result);
     }
-    if !args.yes {
+    if !job.is_confirmed {
         let hosts = join(&all_dead, ", ");
         context.confirm(&msg!(
             "Switch {} off, and start its domUs elsewhere? [y/N]",
             hosts
         ))?;
     }
+    // The cluster finds the switch off too, and may be quicker to start the domUs.
+    tell_cluster::keep_excepted_off(context.system, job, &fleet)?;
 
     for (position, victim) in victims.iter().enumerate() {
         let outcome = power::switch_off(context, &victim.ways, victim.trusted_ways(), &mut guard);
@@ -107,35 +116,42 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         }
     }
     wait_for_silence(context, &fleet, &all_dead, silence_limit)?;
-    run_for_host(context, &confirmed(args, &victims), dead)
-        .map(power::exit_after_switching)
-        .map_err(|failure| power::after_switching(failure, dead))
+    run_for_host(context, &confirmed(job, &victims), result)
+        .map_err(|failure| power::after_switching(failure, dead))?;
+    if power::exit_after_switching(result.exit()) != result.exit() {
+        for outcome in result.domus.values_mut() {
+            if let DomuOutcome::Refused { why, .. } = outcome {
+                why.exit = power::exit_after_switching(why.exit);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The options of the failover that follows. The one question has covered it.
-fn confirmed(args: &FailoverArgs, victims: &[Victim<'_>]) -> FailoverArgs {
-    let reason = match args.reason.trim() {
+fn confirmed(job: &Job, victims: &[Victim<'_>]) -> Job {
+    let reason = match job.reason.as_str() {
         "" if victims.iter().all(Victim::was_off_already) => "--power-off found it off already",
         "" => "switched off with --power-off",
         typed => typed,
     };
-    FailoverArgs {
+    Job {
         reason: reason.to_string(),
-        yes: true,
-        ..args.clone()
+        is_confirmed: true,
+        ..job.clone()
     }
 }
 
 /// The same failover on the operator's word.
-fn advice_with_reason(args: &FailoverArgs, dead: &HostName) -> Advice {
+fn advice_with_reason(job: &Job) -> Advice {
     let command = OwnCommand::FailoverAll {
-        host: dead,
-        dead: &args.dead,
-        except: &args.except,
-        fleet: args.fleet,
+        host: job.host(),
+        dead: job.also_dead(),
+        except: &job.except,
+        fleet: job.is_for_fleet(),
         reason: None,
     };
-    if args.dead.is_empty() {
+    if job.also_dead().is_empty() {
         return command.as_fix_if(msg!("you have made sure that it is off"));
     }
     command.as_fix_if(msg!("you have made sure that all of them are off"))
@@ -145,7 +161,7 @@ fn advice_with_reason(args: &FailoverArgs, dead: &HostName) -> Advice {
 /// the operator's word: the answer to the question, `--reason`, or an earlier failover.
 fn check_operator_vouches(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     fleet: &Fleet,
     host: &HostName,
 ) -> CommandResult<()> {
@@ -154,8 +170,8 @@ fn check_operator_vouches(
         host,
         host
     );
-    let has_word = !args.reason.trim().is_empty() || fleet.has_been_absent_since_declared(host);
-    if args.yes && !has_word && !args.dry_run {
+    let has_word = !job.reason.is_empty() || fleet.has_been_absent_since_declared(host);
+    if job.is_confirmed && !has_word && !job.is_dry_run {
         // With the same command, because another of its hosts may still have to be switched off.
         let advice = Advice::Do(msg!(
             "If you have made sure that {} is off, add: --reason '...'",
@@ -170,7 +186,7 @@ fn check_operator_vouches(
 /// Does not let a script end a domU that may be running and could start nowhere else.
 fn check_domus_could_start(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     fleet: &Fleet,
     host: &HostName,
 ) -> CommandResult<()> {
@@ -182,7 +198,7 @@ fn check_domus_could_start(
         "WARNING: no other host has an UpToDate disk of DRBD {}. A domU on it would go down, and may not start elsewhere.",
         join(resources, ", ")
     );
-    if args.yes && !args.accept_old_data && !args.dry_run {
+    if job.is_confirmed && !job.accepts_old_data && !job.is_dry_run {
         let advice = Advice::Do(msg!(
             "Nothing is switched off. To go on, leave out --yes, or add: --accept-old-data"
         ));
@@ -222,21 +238,21 @@ fn print_risks(context: Context<'_>, fleet: &Fleet, host: &HostName, readings: &
 
 fn dry_run(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     fleet: &Fleet,
     victims: &[Victim<'_>],
-) -> CommandResult {
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
     for victim in victims {
         let ways = join(&victim.ways, "; ");
         context.out(msg!("Would switch {} off: {}", victim.host, ways));
     }
     // There is no plan while a host still holds its disks.
     if victims.iter().all(|victim| fleet.may_be_dead(victim.host)) {
-        return run_for_host(context, &confirmed(args, victims), dead);
+        return run_for_host(context, &confirmed(job, victims), result);
     }
     context.out(msg!("No changes made (dry run)."));
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Waits until no host shows a sign of life of the dead ones.

@@ -13,14 +13,14 @@
 //! worker can usually rely on the probe of one that has just begun.
 //!
 //! The very first probe, by `failover ALL` itself, is not shared: a single failed connection must
-//! not be enough for a start.
+//! not be enough for a start. After a fence it is, so the workers then only listen for signs of life.
 
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::drbd::{Replica, Role};
 use crate::core::failover::{FailoverPlan, is_recent_probe};
 use crate::core::fleet::Fleet;
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName, has_host};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::{Peers, signs_of_life};
 use crate::host::store::last_probes;
@@ -79,6 +79,8 @@ pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostNa
 pub(super) struct SilenceCheck {
     us: HostName,
     dead_hosts: Vec<HostName>,
+    /// These need no further probe.
+    fenced_and_silent: Vec<HostName>,
     witnesses: Vec<HostName>,
     /// DRBD at the time of the plan.
     drbd_at_plan: DrbdState,
@@ -94,6 +96,7 @@ impl SilenceCheck {
         plan: &FailoverPlan,
         fleet: &Fleet,
         drbd: &DrbdState,
+        fenced_and_silent: &[HostName],
     ) -> SilenceCheck {
         // The forced resources are those that may be used only because their absent hosts are said
         // to be dead. Without any, the start does not rely on that, and no host has to be checked.
@@ -107,6 +110,7 @@ impl SilenceCheck {
         SilenceCheck {
             us: fleet.here.host.clone(),
             dead_hosts,
+            fenced_and_silent: fenced_and_silent.to_vec(),
             witnesses: fleet.witnesses().into_iter().cloned().collect(),
             drbd_at_plan: drbd.clone(),
             last_silent_at: probed_at,
@@ -124,11 +128,9 @@ impl SilenceCheck {
     /// probe is old.
     pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
         self.check_no_response(system)?;
-        if self
-            .dead_hosts
-            .iter()
-            .all(|host| self.has_recent_probe(system, host))
-        {
+        if self.dead_hosts.iter().all(|host| {
+            has_host(&self.fenced_and_silent, host) || self.has_recent_probe(system, host)
+        }) {
             return Ok(());
         }
         let mut peers = Peers::new(system, &self.us);

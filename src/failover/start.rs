@@ -7,7 +7,6 @@
 use super::facts::{self, CheckedFailover};
 use super::queue::QueuedStart;
 use super::unfinished;
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{REBOOT_GRACE_SECONDS, StartOutcome};
@@ -18,6 +17,7 @@ use crate::core::names::join;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
+use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::migration::session::Session;
 use crate::msg;
@@ -33,7 +33,7 @@ use std::time::Duration;
 pub(super) fn start(
     context: Context<'_>,
     session: &Session<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     checked: &CheckedFailover<'_>,
     entry: Option<&StateEntry>,
     mut queued: Option<QueuedStart<'_>>,
@@ -41,7 +41,7 @@ pub(super) fn start(
     let (system, domu) = (context.system, &session.domu);
     let (wanted, before, plan) = (checked.gate.wanted, &checked.snapshot, &checked.plan);
     let refused =
-        |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &args.dead);
+        |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &job.dead);
 
     // Wait: for a reboot elsewhere, for the turn in the queue, and for the lock for starts.
     wait_for_possible_reboot(context, before, plan)?;
@@ -61,17 +61,18 @@ pub(super) fn start(
     // So this host is inspected and checked again. DRBD is not taken from the cache.
     let host_state = checked.gate.host_state.to_cache().inspect(system)?;
     let inquiry = &mut StartInquiry::new(system, &host_state)
+        .with_silent_hosts(&job.silent)
         .skipping_absent_hosts(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let current = check.snapshot(system);
-    let local = facts::local_facts(system, &check, args);
+    let local = facts::local_facts(system, &check, job);
     check_unchanged(
         plan,
         &DomuOnHost::of(before),
         &DomuOnHost::of(&current),
         &local,
     )
-    .map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    .map_err(|refusal| refusal.failure(domu, &job.dead))?;
     if let Some(queued) = &queued {
         let drbd = &check.host_state.drbd;
         queued
@@ -81,7 +82,7 @@ pub(super) fn start(
     }
 
     // All checks still hold. Prepare the state file, promote, and create the domU.
-    system.log(&format!("failover {domu}: {}", args.reason));
+    system.log(&format!("failover {domu}: {}", job.reason));
     unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
         // The claim may change the options of any own resource. They are all listed first, so that

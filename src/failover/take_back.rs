@@ -1,5 +1,6 @@
 //! `failover ALL --host HOST --not-dead`: takes back the declaration that a host is dead.
 
+use super::tell_cluster;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::names::{HostName, join};
@@ -14,6 +15,8 @@ pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let system = context.system;
     let by = history::requester(context).unwrap_or_else(|| "an operator".to_string());
     let reason = format!("taken back by {by}");
+    // This comes first, or the cluster could declare it dead again.
+    tell_cluster::take_back_death(system, host).map_err(failed)?;
     let was_declared = dead_hosts::remove(system, host, &reason).map_err(failed)?;
     if was_declared {
         context.out(msg!(

@@ -11,6 +11,7 @@ pub(crate) mod start;
 pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
+use crate::core::exit::combined_exit;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
@@ -20,7 +21,7 @@ use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lock;
-use crate::migration::{recover, session, verbosity};
+use crate::migration::{session, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::{LockError, LockGuard};
 use crate::{fleet, msg};
@@ -114,7 +115,7 @@ fn for_each_domu(
             command(context, domu)
         })?);
     }
-    Ok(recover::combined_exit(&exits))
+    Ok(combined_exit(&exits))
 }
 
 /// Inspects the domU on this host again, after a change. Nothing is sent, but the purpose

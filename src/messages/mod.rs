@@ -111,7 +111,8 @@ impl Language {
     /// Like `wrapped_text`, for a message of one line. It may quote other programs, so line breaks
     /// become `; `, and other control characters `?`.
     pub fn wrapped_line(&self, message: &Message, hanging_indent: usize) -> String {
-        let text = self.render(message, Marking::ForLayout).replace('\n', "; ");
+        let text = self.render(message, Marking::ForLayout);
+        let text = text.replace(":\n  ", ": ").replace('\n', "; ");
         layout::wrap_text(&text.replace(|c: char| c.is_control(), "?"), hanging_indent)
     }
 

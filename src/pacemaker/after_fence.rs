@@ -1,8 +1,10 @@
 //! What each host does, in a process of its own, while the fence of another one stands or writes
 //! are stalled.
 //!
-//! 1. The coordinator runs `failover ALL --fleet`, until that has once been complete.
-//! 2. Writes that DRBD's handler has left waiting are [resumed](stalled_writes).
+//! 1. Writes that DRBD's handler has left waiting are [resumed](stalled_writes).
+//! 2. The coordinator does the failover for all hosts, until that has once been complete. If it is
+//!    not by the next `monitor`, each other host starts what it can, so that no domU depends on the
+//!    coordinator's health.
 //! 3. The fence of a host that shows life is ended.
 //!
 //! The process then ends, and the next `monitor` starts another.
@@ -10,21 +12,22 @@
 use super::stalled_writes;
 use crate::core::cluster::attributes::FAILED_OVER;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::cluster::unattended::{Complaint, FenceRecord, FenceReport};
+use crate::core::cluster::unattended::{FenceRecord, FenceReport};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::exit::Exit;
 use crate::core::message::Message;
-use crate::core::names::{HostName, has_host};
+use crate::core::names::HostName;
 use crate::core::status_file::Moment;
+use crate::failover;
 use crate::host::act::cluster_notes::{self, end_fence};
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::peers;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::{fences, history};
+use crate::host::store::{fences, last_probes};
 use crate::msg;
-use crate::system::{System, To, WorkerEvent};
+use crate::system::System;
 use std::time::Duration;
 
 /// The action of the agent under which this runs. Pacemaker never asks for it.
@@ -34,9 +37,6 @@ const LOCK: &str = "after-fence";
 
 /// How long a process waits for an earlier one, as after a second death.
 const LOCK_WAIT: Duration = Duration::from_secs(600);
-
-/// How much of a failover's output `status` shows.
-const MAX_COMPLAINTS: usize = 12;
 
 pub(super) fn is_running(system: &dyn System) -> bool {
     system.lock_holder(LOCK).is_some()
@@ -59,8 +59,11 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     let mut records = current_records(system, &us, &status)?;
     stalled_writes::resume_after_fences(system, &us, &status);
     let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
-    if is_coordinator {
-        log_error(system, fail_over_if_due(context, &status, &mut records));
+    for index in 0..records.len() {
+        if is_our_turn(system, &status, &records[index], is_coordinator) {
+            fail_over(context, &us, &mut records[index], is_coordinator);
+            log_error(system, fences::save(system, &records));
+        }
     }
     log_error(system, stalled_writes::decide_again(context, &us));
     for record in &records {
@@ -111,98 +114,45 @@ fn log_error(system: &dyn System, result: Result<(), Message>) {
     }
 }
 
-/// Runs one failover for all fenced hosts, and notes what has come of it.
-fn fail_over_if_due(
-    context: Context<'_>,
+fn is_our_turn(
+    system: &dyn System,
     status: &ClusterStatus,
-    records: &mut [FenceRecord],
-) -> Result<(), Message> {
+    record: &FenceRecord,
+    is_coordinator: bool,
+) -> bool {
+    let now = Moment::from(system.now());
+    // That is a typed one, or this host's share of the coordinator's.
+    let is_failover_running = last_probes::of_running_failover(system, &record.host).is_some();
+    status.is_down(&record.host)
+        && record.is_due(now)
+        && !is_failover_running
+        && (is_coordinator || record.has_waited_for_coordinator(now))
+}
+
+/// Runs the failover for one fenced host, and notes what has come of it.
+fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_coordinator: bool) {
     let system = context.system;
     let now = || Moment::from(system.now());
-    let down = records.iter().filter(|record| status.is_down(&record.host));
-    let Some(due) = down.clone().find(|record| record.is_due(now())).cloned() else {
-        return Ok(());
-    };
-    let all_dead: Vec<HostName> = down.map(|record| record.host.clone()).collect();
-
-    let (exit, complaints) = loop {
-        let (exit, complaints) = run_failover(context, &due.host, &all_dead);
+    system.log(&format!("{} was fenced: starting its domUs", record.host));
+    let result = loop {
+        let result = failover::after_fence(context, record, is_coordinator);
         // A switch can be quicker than DRBD is to notice, and the failover is refused until then.
-        if exit != Exit::Refused || !due.is_recent(now()) || context.should_stop() {
-            break (exit, complaints);
+        if result.exit() != Exit::Refused || !record.is_recent(now()) || context.should_stop() {
+            break result;
         }
         context.sleep(Duration::from_secs(2));
     };
-
-    let us = hostname::host(system)?;
-    for record in records
-        .iter_mut()
-        .filter(|record| !record.is_done && has_host(&all_dead, &record.host))
-    {
-        if exit == Exit::Done {
-            cluster_notes::set_attribute(
-                system,
-                &record.host,
-                FAILED_OVER,
-                &format!("{us} {}", now()),
-            )?;
-            record.is_done = true;
-        } else {
-            record.note_failure(now(), complaints.clone());
-        }
+    failover::log_result(system, &record.host, &result);
+    // Only the coordinator knows whether every host has saved the death.
+    if is_coordinator && result.is_complete() {
+        let noted = cluster_notes::note_failed_over(system, us, &record.host);
+        record.is_done = noted.is_ok();
+        log_error(system, noted);
     }
-    fences::save(system, records)
-}
-
-/// Logs the output, and returns the exit code with the last lines of standard error.
-fn run_failover(
-    context: Context<'_>,
-    dead: &HostName,
-    all_dead: &[HostName],
-) -> (Exit, Vec<Complaint>) {
-    let words = [
-        "xen-migrate",
-        "failover",
-        "ALL",
-        "--fleet",
-        "--yes",
-        "--quiet",
-        "--unattended",
-    ];
-    let mut argv: Vec<String> = words.map(String::from).into();
-    argv.push(format!("--host={dead}"));
-    argv.extend(
-        all_dead
-            .iter()
-            .filter(|host| *host != dead)
-            .map(|host| format!("--dead={host}")),
-    );
-    argv.push("--reason=the cluster has fenced it".to_string());
-    argv.extend(history::worker_options(Context {
-        requester: Some("Pacemaker"),
-        ..context
-    }));
-
-    let system = context.system;
-    system.log(&format!("{dead} was fenced: starting its domUs"));
-    let mut argv = Some(argv);
-    let (mut exit, mut complaints) = (Exit::Failed, Vec::new());
-    system.run_workers(&mut |event| {
-        match event {
-            WorkerEvent::SlotFree => return argv.take(),
-            WorkerEvent::Line { to, line, .. } => {
-                system.log(&format!("failover of {dead}: {line}"));
-                if to != To::Out {
-                    Complaint::add_line(&mut complaints, line);
-                }
-            }
-            WorkerEvent::Ended { code, .. } => exit = code.map_or(Exit::Failed, Exit::from_code),
-        }
-        None
-    });
-    system.log(&format!("failover of {dead}: exit {}", exit.code()));
-    complaints.drain(..complaints.len().saturating_sub(MAX_COMPLAINTS));
-    (exit, complaints)
+    if !record.is_done {
+        record.schedule_retry(now());
+    }
+    record.note_result(result);
 }
 
 /// Whether the host is up again, in the cluster or outside of it.

@@ -81,14 +81,14 @@ pub(super) fn lets_writes_go_on(
 }
 
 /// What the handler keeps from one check of the lost peer to the next.
-struct Progress {
+struct HandlerProgress {
     began_at: Duration,
     /// When it noted in the cluster that the peer's data is outdated.
     noted_at: Option<Duration>,
     logged: Vec<String>,
 }
 
-impl Progress {
+impl HandlerProgress {
     fn log_once(&mut self, system: &dyn System, line: String) {
         if !self.logged.contains(&line) {
             system.log(&line);
@@ -106,7 +106,7 @@ fn fence_peer(
 ) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
-    let mut progress = Progress {
+    let mut progress = HandlerProgress {
         began_at: system.clock(),
         noted_at: None,
         logged: Vec::new(),
@@ -149,7 +149,7 @@ fn inspect_and_outdate_peer(
     us: &HostName,
     resource: &ResourceName,
     peer: Option<&HostName>,
-    progress: &mut Progress,
+    progress: &mut HandlerProgress,
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
     let drbd = drbd_state(system, us);
@@ -216,7 +216,7 @@ fn ask_peer(
     us: &HostName,
     peer: &HostName,
     replica: &Replica,
-    progress: &mut Progress,
+    progress: &mut HandlerProgress,
 ) -> Option<DataState> {
     let (resource, is_primary) = (&replica.resource, replica.role == Role::Primary);
     let remote = RemoteHost::new(system, us, peer);

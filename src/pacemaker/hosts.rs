@@ -9,6 +9,7 @@ use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
 use crate::core::cluster::qdevice::HEURISTIC;
+use crate::core::drbd::links::resource_connected_to;
 use crate::core::message::Message;
 use crate::host::act::cluster_notes;
 use crate::host::context::Context;
@@ -93,6 +94,15 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     }
     if !own_node.has_pending_fence {
         fences::set_joined(system)?;
+    }
+
+    // What was left out after one death must start after the next.
+    for node in status.nodes.iter().filter(|node| node.has_vote()) {
+        let is_back = node == own_node
+            || resource_connected_to(&drbd.replicas, &drbd.conf.resources, &node.name).is_some();
+        if is_back && !attributes.excepted_domus(&node.name).is_empty() {
+            cluster_notes::set_excepted(system, &node.name, &[])?;
+        }
     }
 
     let unprotected = if drbd.read_errors.is_empty() {

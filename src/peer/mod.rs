@@ -41,6 +41,7 @@ use answer::protocol_of;
 use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
+pub(crate) use text::make_printable;
 
 pub use answer::{Answer, Pong};
 pub use error::{PeerError, PeerFault};

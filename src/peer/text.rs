@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// Replaces control characters in the texts of an answer, so that none of them can change a
 /// person's terminal.
-pub(super) fn make_printable(answer: &mut Value) {
+pub(crate) fn make_printable(answer: &mut Value) {
     match answer {
         Value::String(text) => *text = printable(text),
         Value::Array(inner) => inner.iter_mut().for_each(make_printable),

@@ -16,8 +16,9 @@ use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::peers;
 use crate::msg;
-use crate::peer::{PeerFault, RemoteHost};
+use crate::peer::PeerFault;
 use crate::system::System;
 use std::time::Duration;
 use std::{ptr, slice};
@@ -259,10 +260,7 @@ fn check_ping_fails(
     host: &HostName,
     no_answer: &NoAnswer,
 ) -> CommandResult<()> {
-    let text = match RemoteHost::new(context.system, us, host)
-        .ping()
-        .map_err(|error| error.fault)
-    {
+    let text = match peers::ping(context.system, us, host).map_err(|error| error.fault) {
         Ok(_) => msg!("{} answers, so it is not switched off.", host),
         Err(PeerFault::Unreachable(why)) if why.is_fault_of_setup() => {
             msg!(

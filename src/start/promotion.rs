@@ -144,7 +144,13 @@ fn make_primary(
             check_no_sign_of_life(system, drbd, name)?;
             drbd::promote_by_force(system, version, name)?;
             // DRBD has run the handler again, and has ignored its answer.
-            check_no_sign_of_life(system, drbd, name)?;
+            check_no_sign_of_life(system, drbd, name).map_err(|why| {
+                msg!(
+                    "{} DRBD {} was promoted already, and may have a split brain.",
+                    why,
+                    name
+                )
+            })?;
             Ok(PromotionMethod::Forced)
         }
         (Err(refusal), _) => Err(refusal.into()),

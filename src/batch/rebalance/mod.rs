@@ -21,6 +21,7 @@ mod visitors;
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::command::OwnCommand;
+use crate::core::exit::combined_exit;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Fleet, is_resyncing};
 use crate::core::names::{DomuName, HostName};
@@ -205,12 +206,12 @@ fn repair_and_migrate(
         if !is_any_held_back {
             context.out(msg!("Nothing to migrate."));
         }
-        return Ok(recover::combined_exit(&exits));
+        return Ok(combined_exit(&exits));
     }
     if args.dry_run {
         exits.extend(forecast::check_migrations_home(context, us, &visitors));
         context.out(msg!("No changes made (dry run)."));
-        return Ok(recover::combined_exit(&exits));
+        return Ok(combined_exit(&exits));
     }
     if consent == RebalanceConsent::ToBeAsked {
         let question = if repairs.is_empty() {
@@ -229,7 +230,7 @@ fn repair_and_migrate(
         exits.push(recover_on(context, us, domu, host));
     }
     exits.extend(bring_all_home(context, us, &visitors));
-    Ok(recover::combined_exit(&exits))
+    Ok(combined_exit(&exits))
 }
 
 /// Prints the hosts that have not answered, and returns an exit code for each.

@@ -2,7 +2,7 @@
 //! outlive the host that they are about, and the one that has written them.
 
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, join};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 /// The host has old data of the resource whose name follows. DRBD records that only on the Primary
@@ -20,6 +20,9 @@ pub(crate) const UNKNOWN_RESOURCES: &str = "(unknown)";
 
 /// The domUs of this fenced host have been started elsewhere.
 pub(crate) const FAILED_OVER: &str = "xen-drbd-failed-over";
+
+/// The domUs that a typed failover of this host has left out with `--except`.
+pub(crate) const EXCEPTED: &str = "xen-drbd-excepted";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NodeAttributes(Vec<NodeAttribute>);
@@ -67,6 +70,14 @@ impl NodeAttributes {
         self.0
             .iter()
             .find(|it| it.name == name && it.host.same_host(host))
+    }
+
+    pub(crate) fn excepted_domus(&self, host: &HostName) -> Vec<DomuName> {
+        let names = self.find(host, EXCEPTED).map_or("", |list| &list.value);
+        names
+            .split(' ')
+            .filter_map(|name| name.parse().ok())
+            .collect()
     }
 
     /// All notes of old data, each with its resource.

@@ -1,13 +1,14 @@
 //! The rules for a failover without a person. They come on top of those of a typed one.
 
-use crate::core::advice::Advice;
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Fencing, Replica, ResourceConfig, Role, Suspension};
-use crate::core::message::Message;
+use crate::core::failover_result::FailoverResult;
+use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::status_file::Moment;
+use crate::core::stored_note::as_paragraphs;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +30,12 @@ pub struct FenceRecord {
     /// The failovers that this host has run, and that have left something undone.
     pub failed_attempts: u32,
     pub next_attempt: Moment,
-    /// What the last of them has said.
-    pub complaints: Vec<Complaint>,
+    /// What has come of this host's failovers. 0.5.0 has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<FailoverResult>,
+    /// The obstacles in that result, for and from a host with 0.5.0.
+    #[serde(rename = "complaints", with = "as_paragraphs")]
+    pub obstacles_as_text: Vec<Message>,
 }
 
 /// What a member says of the fence of a host that has pinged it.
@@ -42,41 +47,6 @@ pub struct FenceReport {
     pub has_quorum: bool,
 }
 
-/// A paragraph of a failover's output, with the command at its end, if it has one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Complaint {
-    pub text: String,
-    pub command: Option<String>,
-}
-
-impl Complaint {
-    /// Adds a line of output. Wrapped lines are joined, because `status` wraps them anew.
-    pub(crate) fn add_line(complaints: &mut Vec<Complaint>, line: &str) {
-        let line = line.trim();
-        let (text, command) = match line.find(": xen-") {
-            Some(colon) => (&line[..colon], Some(line[colon + 2..].to_string())),
-            None => (line, None),
-        };
-        match complaints.last_mut() {
-            Some(last) if last.command.is_none() && command.is_none() => {
-                last.text += &format!(" {text}")
-            }
-            _ => complaints.push(Complaint {
-                text: text.to_string(),
-                command,
-            }),
-        }
-    }
-
-    pub(crate) fn as_advice(&self) -> Advice {
-        let text = Message::plain(&self.text);
-        Advice::Do(match &self.command {
-            Some(command) => msg!("{}: {}", text, Message::command(command)),
-            None => text,
-        })
-    }
-}
-
 impl FenceRecord {
     pub(crate) fn new(host: HostName, now: Moment) -> FenceRecord {
         FenceRecord {
@@ -85,7 +55,8 @@ impl FenceRecord {
             is_done: false,
             failed_attempts: 0,
             next_attempt: now,
-            complaints: Vec::new(),
+            result: None,
+            obstacles_as_text: Vec::new(),
         }
     }
 
@@ -93,6 +64,11 @@ impl FenceRecord {
         // A clock that was set back must not postpone it.
         let wait = self.next_attempt.0.saturating_sub(now.0);
         !self.is_done && (wait == 0 || wait > SLOWEST_RETRY)
+    }
+
+    /// Whether the coordinator has had the time to begin, so that other hosts may step in.
+    pub(crate) fn has_waited_for_coordinator(&self, now: Moment) -> bool {
+        now.0.abs_diff(self.first_seen.0) >= FIRST_RETRY
     }
 
     pub(crate) fn is_incomplete(&self) -> bool {
@@ -107,11 +83,23 @@ impl FenceRecord {
             && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
     }
 
-    pub(crate) fn note_failure(&mut self, now: Moment, complaints: Vec<Complaint>) {
+    /// Takes the result of a failover. A domU that an earlier one has started stays so.
+    pub(crate) fn note_result(&mut self, mut result: FailoverResult) {
+        let mut earlier = self.result.take().unwrap_or_default().domus;
+        earlier.retain(|_, outcome| outcome.is_started());
+        result.domus.extend(earlier);
+        self.obstacles_as_text = result
+            .obstacles()
+            .iter()
+            .map(ToMessage::to_message)
+            .collect();
+        self.result = Some(result);
+    }
+
+    pub(crate) fn schedule_retry(&mut self, now: Moment) {
         let wait = FIRST_RETRY << self.failed_attempts.min(5);
         self.next_attempt = Moment(now.0 + wait.min(SLOWEST_RETRY));
         self.failed_attempts += 1;
-        self.complaints = complaints;
     }
 }
 
@@ -144,7 +132,8 @@ pub(crate) fn is_stalled_by_fencing(replica: &Replica, configured: &ResourceConf
 
 /// Disks that are to go on without dead hosts.
 pub(crate) struct DisksWithoutPeers<'a> {
-    pub dead_hosts: &'a [HostName],
+    /// Each dead host, with those of the resources of which it has a disk.
+    pub dead_hosts: Vec<(&'a HostName, Vec<&'a ResourceName>)>,
     /// The resources that may be used only because those hosts are dead.
     pub resources: &'a [ResourceName],
     pub has_shared_resource: bool,
@@ -160,7 +149,7 @@ impl DisksWithoutPeers<'_> {
         status: &ClusterStatus,
         attributes: &NodeAttributes,
     ) -> Option<Message> {
-        for host in self.dead_hosts {
+        for (host, its_resources) in &self.dead_hosts {
             if !status.watches_hosts || !status.is_down(host) {
                 return Some(msg!("the cluster has not fenced {}", host));
             }
@@ -169,7 +158,7 @@ impl DisksWithoutPeers<'_> {
                     "a domU on a shared resource is not started unattended"
                 ));
             }
-            if let Some(name) = self.resources.iter().find(|name| {
+            if let Some(name) = its_resources.iter().find(|name| {
                 !attributes.was_protected(host, name) || self.unprotected_here.contains(name)
             }) {
                 return Some(msg!(
@@ -194,7 +183,7 @@ mod tests {
         let mut waits = Vec::new();
         for _ in 0..100 {
             assert!(record.is_due(now));
-            record.note_failure(now, Vec::new());
+            record.schedule_retry(now);
             assert!(!record.is_due(now));
             waits.push(record.next_attempt.0 - now.0);
             now = record.next_attempt;

@@ -258,7 +258,17 @@ pub(crate) fn witness_doubts<'a>(
 /// only warnings.
 pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_no_answer_or_connection(fleet, dead)?;
-    check_no_witness_reaches(fleet, dead)
+    check_no_witness_reaches(fleet, dead)?;
+    // A host may have answered just before its DRBD noticed the death, and have probed just after.
+    // The domUs in that answer would not seem to be down.
+    match fleet
+        .inventories()
+        .iter()
+        .find_map(|it| it.resource_connected_to(dead))
+    {
+        Some(name) => Err(FailoverRefusal::StillConnected(dead.clone(), name.clone())),
+        None => Ok(()),
+    }
 }
 
 /// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also

@@ -114,13 +114,8 @@ impl FailoverRefusal {
             return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", self.why(domu)));
         }
         let Note { what, advice } = self.note(domu, named_dead);
-        let text = msg!(
-            "{} was not started (no changes made):\n  {}{}",
-            domu,
-            what,
-            advice::indented_lines(&advice)
-        );
-        Failure::new(Exit::Refused, text)
+        let text = msg!("{} was not started (no changes made):\n  {}", domu, what);
+        Failure::of_note(Exit::Refused, Note::new(text, advice))
     }
 
     /// The failure to print when [`super::check_host_is_down`] has refused `failover ALL`.

@@ -3,13 +3,12 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
-use crate::core::cluster::unattended::{Complaint, is_stalled_by_fencing};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::names::{HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// What the cluster does about a host that does not answer.
@@ -223,9 +222,9 @@ impl Fleet {
         })];
         advice.extend(self.why_fence_has_failed(node));
         advice.extend(self.sentence_of_stalled_domus(dead));
-        if node.state == NodeState::Unclean {
-            let confirm = format!("stonith_admin --confirm {}", node.name);
-            advice.push(Advice::If(msg!("{} is switched off", dead), confirm));
+        if node.state == NodeState::Unclean && node.has_failed_fence {
+            advice
+                .push(OwnCommand::failover_fleet(dead).as_fix_if(msg!("{} is switched off", dead)));
         }
         Some(ClusterAdvice {
             advice,
@@ -233,97 +232,13 @@ impl Fleet {
         })
     }
 
-    fn advice_after_fence(&self, dead: &HostName, status: &ClusterStatus) -> ClusterAdvice {
-        let mut records = Vec::new();
-        for (host, report) in self.cluster_reports() {
-            let of_dead_host = report
-                .fences
-                .iter()
-                .filter(|record| record.host.same_host(dead));
-            records.extend(of_dead_host.map(|record| (host, record)));
-        }
-        let mut advice = Vec::new();
-        let mut needs_typed_failover = false;
-        if records.iter().any(|(_, record)| record.is_done) {
-            advice.push(Advice::Do(msg!(
-                "The cluster has fenced it, and the failover is complete."
-            )));
-            let mut reports = self.cluster_reports().into_iter();
-            if let Some((host, _)) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead)) {
-                let power_on =
-                    OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
-                advice.push(power_on.on(host));
-            }
-            advice.push(OwnCommand::Rebalance.as_fix().once_host_is_up(dead));
-        } else if let Some((host, record)) =
-            records.iter().find(|(_, record)| record.is_incomplete())
-        {
-            advice.push(Advice::Do(msg!(
-                "The cluster has fenced it. The failover is incomplete, and {} keeps trying:",
-                host
-            )));
-            advice.extend(record.complaints.iter().map(Complaint::as_advice));
-        } else if let Some(host) = status.coordinator() {
-            advice.push(Advice::Do(msg!(
-                "The cluster has fenced it, and {} is doing the failover.",
-                host
-            )));
-        } else {
-            advice.push(Advice::Do(msg!(
-                "The cluster has fenced it, but no host does the failover."
-            )));
-            needs_typed_failover = true;
-        }
-        advice.extend(self.sentence_of_stalled_domus(dead));
-        ClusterAdvice {
-            advice,
-            needs_typed_failover,
-        }
-    }
-
     /// For a host that nobody is going to fence.
     fn advice_without_fence(&self, dead: &HostName, why: Message) -> ClusterAdvice {
         let mut advice = vec![Advice::Do(why)];
         advice.extend(self.sentence_of_stalled_domus(dead));
-        for inventory in self.inventories() {
-            let stalled = resources_stalled_by(inventory, dead);
-            if !stalled.is_empty() {
-                let resume = format!("drbdadm resume-io {}", join(stalled, " "));
-                advice
-                    .push(Advice::If(msg!("{} is switched off", dead), resume).on(&inventory.host));
-            }
-        }
         ClusterAdvice {
             advice,
             needs_typed_failover: true,
         }
     }
-
-    fn sentence_of_stalled_domus(&self, dead: &HostName) -> Option<Advice> {
-        let mut domus: Vec<&DomuName> = Vec::new();
-        for inventory in self.inventories() {
-            let stalled = resources_stalled_by(inventory, dead);
-            let configs = inventory.configs.iter();
-            let on_them = configs
-                .filter(|config| config.resources.iter().any(|name| stalled.contains(&name)));
-            domus.extend(on_them.map(|config| &config.domu));
-        }
-        let text = msg!(
-            "These are stalled, because their writes wait for it: {}",
-            join(&domus, ", ")
-        );
-        (!domus.is_empty()).then_some(Advice::Do(text))
-    }
-}
-
-/// The resources on a host whose writes wait until `dead` is fenced.
-fn resources_stalled_by<'a>(inventory: &'a Inventory, dead: &HostName) -> Vec<&'a ResourceName> {
-    let mut stalled = Vec::new();
-    for configured in inventory.configured.iter().filter(|it| it.has_host(dead)) {
-        let replica = inventory.replica(&configured.resource);
-        if replica.is_some_and(|it| is_stalled_by_fencing(it, configured)) {
-            stalled.push(&configured.resource);
-        }
-    }
-    stalled
 }

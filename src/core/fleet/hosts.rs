@@ -269,6 +269,19 @@ impl Fleet {
             .collect()
     }
 
+    /// Notes that the witnesses have found these hosts silent, for another process of this command.
+    pub(crate) fn take_for_probed(&mut self, hosts: &[HostName]) {
+        let witnesses: Vec<HostName> = self.witnesses().into_iter().cloned().collect();
+        for witness in witnesses {
+            self.probe_results
+                .extend(hosts.iter().map(|host| ProbeResult {
+                    witness: witness.clone(),
+                    host: host.clone(),
+                    reachability: Reachability::Silent,
+                }));
+        }
+    }
+
     pub(crate) fn probe_results_for(
         &self,
         host: &HostName,
@@ -320,6 +333,18 @@ fn wrong_host(host: HostName, detail: String) -> HostAnswer {
 }
 
 impl HostAnswer {
+    /// For a host that another process of this command has just found silent.
+    pub(crate) fn of_silence(host: &HostName) -> HostAnswer {
+        HostAnswer {
+            host: host.clone(),
+            answer: Err(NoAnswer {
+                kind: NoAnswerKind::NoReaction,
+                detail: "it does not respond".to_string(),
+                advice: None,
+            }),
+        }
+    }
+
     /// For a host that has just denied the key of another process of this command.
     pub(crate) fn of_denied_key(host: &HostName) -> HostAnswer {
         HostAnswer {

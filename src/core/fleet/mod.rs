@@ -35,6 +35,7 @@
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.
 
+mod after_fence;
 mod causes;
 mod cluster;
 mod dependents;

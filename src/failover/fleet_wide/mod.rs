@@ -1,7 +1,7 @@
 //! `failover ALL --host HOST --fleet`: the failover of a dead host on all survivors.
 //!
 //! 1. Ask all hosts, have each probe the dead ones, and make one plan. Ask one question.
-//! 2. The survivors start their shares side by side ([`parts`]).
+//! 2. The survivors end their stalls, and then start their shares side by side ([`parts`]).
 //! 3. Look again. A domU that has not started is tried on its next host.
 //! 4. Each survivor saves that the hosts are dead.
 //! 5. Report what the last look has shown.
@@ -12,20 +12,21 @@
 mod output;
 mod parts;
 
-pub(super) use parts::run_part;
-
-use std::collections::BTreeSet;
+pub(super) use parts::{pass_on, run_part};
 
 use parts::PartRunner;
 
-use super::whole_host::{self, ask, select, start};
+use super::whole_host::{self, ask, declaration, select, start};
 use super::{overlooked, report};
+use crate::core::exit::Failure;
+use crate::core::failover_result::DomuOutcome;
+use crate::core::failover_result::FailoverResult;
 
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::fleet::{DomuOnHost, Fleet, PlanLimits, RoomPlan};
+use crate::core::fleet::{Domu, Fleet, PlanLimits, RoomPlan};
 use crate::core::inventory::Inventory;
 use crate::core::names::{DomuName, HostName, has_host, join};
+use crate::failover::job::Job;
 use crate::failover::whole_host::select::OrphanSelection;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
@@ -34,78 +35,75 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 
-/// Runs the command. It succeeds only if every domU that may have been running is seen to run.
-pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let all_dead = whole_host::named_dead_hosts(args, dead);
+/// Runs the command. A domU counts as started only if it is seen to run.
+pub(super) fn run(
+    context: Context<'_>,
+    job: &Job,
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
     let here = inventory_with_capacity(context, &whole_host::inspect_with_copies(context)?)?;
-    let fleet = ask::ask_fleet_with_inventory(context, here, &all_dead)?;
-    let selection = select::select_orphans(context, args, &fleet, &all_dead)?;
-    let has_overlooked = report::print_findings(context, args, &selection);
+    let (job, fleet) = &ask::survey(context, job, here)?;
+    let selection = select::select_orphans(context, job, fleet)?;
+    report::report_findings(context, job, &selection, result);
 
     let wanted: Vec<DomuName> = selection.orphans.names_except_off().cloned().collect();
     let limits = PlanLimits {
-        accepts_old_data: start::accepts_old_data(context, args),
+        accepts_old_data: start::accepts_old_data(context, job),
         tried: &[],
     };
-    let plan = fleet.plan_failover(&fleet.domus_named(&wanted), &all_dead, limits);
+    let plan = fleet.plan_failover(&fleet.domus_named(&wanted), &job.dead, limits);
     let on_old_data = domus_on_uncertain_data(&selection, &plan);
     let to_declare = hosts_to_declare_on(&selection);
-    output::print_plan(
-        context,
-        args,
-        dead,
-        &selection,
-        &plan,
-        &on_old_data,
-        has_overlooked,
-    );
-    confirm(context, args, &all_dead, &plan, &to_declare)?;
+    output::print_plan(context, job, &selection, &plan, &on_old_data, result);
+    confirm(context, job, &plan, &to_declare)?;
 
     // The workers ask no question, so they get the operator's consent as an option.
-    let worker_args = &FailoverArgs {
-        accept_old_data: !on_old_data.is_empty(),
-        ..args.clone()
+    let consented = Job {
+        accepts_old_data: !on_old_data.is_empty(),
+        ..job.clone()
     };
     let runner = PartRunner {
         context,
-        args: worker_args,
-        dead,
-        fleet: &fleet,
+        job: &consented,
+        fleet,
     };
-    let starts = start_planned(&runner, &all_dead, plan.clone());
+    if !to_declare.is_empty() {
+        declaration::prepare(context, job, fleet, &selection.declaration.hosts, result)?;
+        runner.prepare_others(&selection.declaration.hosts, result);
+    }
+    let starts = start_planned(&runner, plan);
 
-    let commanded = to_declare
-        .iter()
-        .copied()
-        .filter(|host| runner.can_command(host));
-    let is_declared = args.dry_run || runner.declare_on(commanded.collect());
+    // A start may have failed because a dead host is back, so it is probed again then.
+    let mut declaring = consented.clone();
+    if !starts.result.is_complete() {
+        declaring.silent.retain(|host| !has_host(&job.dead, host));
+    }
+    let declarer = PartRunner {
+        job: &declaring,
+        ..runner
+    };
+    let is_declared = job.is_dry_run || declarer.declare_on(&to_declare, result);
 
-    output::print_parts_left_to_operator(&runner, &selection, &starts.last_plan, &to_declare);
-    output::print_not_started(context, args, dead, &selection, &starts, &on_old_data);
+    output::report_parts_left_to_operator(
+        &runner,
+        &selection,
+        &starts.last_plan,
+        &to_declare,
+        result,
+    );
+    output::report_not_started(context, job, &selection, &starts, &on_old_data, result);
+    // What a host has found in trying says more than the plan.
+    result.merge(starts.result);
+    overlooked::report_cut_off_survivors(context, job, fleet, result);
     if !is_declared {
-        output::print_not_declared(context, args, dead);
+        output::report_not_declared(context, job, result);
     }
-    let mut down: BTreeSet<&DomuName> = selection.orphans.down_domus().collect();
-    down.extend(&selection.without_config);
-    down.extend(plan.starts.iter().map(|(domu, _)| domu));
-    down.extend(&starts.running);
-    let (started, down_count) = (&starts.running, down.len());
-    if args.dry_run {
+    if job.is_dry_run {
         context.out(msg!("No changes made (dry run)."));
-    } else if down_count > 0 {
-        report::print_summary(context, &all_dead, started.len(), down_count);
-    }
-
-    let has_doubtful = !selection.orphans.stopped_at_home.is_empty()
-        || !selection.orphans.maybe_running_elsewhere.is_empty()
-        || !selection.pacemaker_orphans.has_no_wanted_domu();
-    let is_complete =
-        started.len() == down_count && is_declared && !has_overlooked && !has_doubtful;
-    Ok(if is_complete {
-        Exit::Done
     } else {
-        Exit::PartlyFailed
-    })
+        report::print_summary(context, job, result);
+    }
+    Ok(())
 }
 
 fn inventory_with_capacity(
@@ -151,13 +149,12 @@ fn hosts_to_declare_on<'a>(selection: &OrphanSelection<'a>) -> Vec<&'a HostName>
 /// Asks the one question, if there is anything to do.
 fn confirm(
     context: Context<'_>,
-    args: &FailoverArgs,
-    all_dead: &[HostName],
+    job: &Job,
     plan: &RoomPlan,
     to_declare: &[&HostName],
 ) -> CommandResult<()> {
-    let dead = join(all_dead, ", ");
-    if args.dry_run || args.yes {
+    let dead = join(&job.dead, ", ");
+    if job.is_dry_run || job.is_confirmed {
         Ok(())
     } else if !plan.starts.is_empty() {
         context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
@@ -173,60 +170,70 @@ fn confirm(
 
 /// What has come of the starts.
 struct Starts {
-    /// The domUs that are seen to run, or in a dry run those that would.
-    running: Vec<DomuName>,
-    tried: Vec<(DomuName, HostName)>,
+    /// For each domU that was tried.
+    result: FailoverResult,
     /// What is left: the shares of hosts that take no commands, and the domUs without room.
     last_plan: RoomPlan,
 }
 
 /// Carries out the plan, and then new plans for what is still down, until no host is left to try.
-fn start_planned(runner: &PartRunner<'_>, all_dead: &[HostName], plan: RoomPlan) -> Starts {
-    let context = runner.context;
+fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
+    let (context, job) = (runner.context, runner.job);
     let wanted = domus_of(&plan);
     let mut starts = Starts {
-        running: Vec::new(),
-        tried: Vec::new(),
+        result: FailoverResult::default(),
         last_plan: plan,
     };
+    let mut tried = Vec::new();
+    let mut started_once = Vec::new();
     loop {
-        let exits = runner.start_shares(&starts.last_plan);
-        let planned = starts.last_plan.starts.iter();
-        let commanded = planned.filter(|(_, host)| runner.can_command(host));
-        if runner.args.dry_run {
-            if exits.iter().all(|exit| *exit == Exit::Done) {
-                starts.running = commanded.map(|(domu, _)| domu.clone()).collect();
-            }
+        let mut commanded = starts.last_plan.starts.clone();
+        commanded.retain(|(_, host)| runner.can_command(host));
+        if commanded.is_empty() || context.should_stop() {
             return starts;
         }
-        starts.tried.extend(commanded.cloned());
-        if exits.is_empty() {
+        tried.extend(commanded);
+        starts.result.merge(runner.start_shares(&starts.last_plan));
+        if job.is_dry_run {
             return starts;
         }
+        started_once.extend(starts.result.started_domus());
 
-        let fleet = match look_again(context, runner.fleet, all_dead) {
+        let fleet = match look_again(
+            context,
+            runner.fleet,
+            &[&job.dead[..], &job.silent].concat(),
+        ) {
             Ok(fleet) => fleet,
             Err(failure) => {
-                context.err(failure.diagnostic.headline());
+                report::report_problem(context, failure.diagnostic.headline(), &mut starts.result);
                 return starts;
             }
         };
-        let domus = fleet.domus_named(&wanted);
-        starts.running.clear();
+        let mut domus = fleet.domus_named(&wanted);
         for domu in &domus {
-            if domu
-                .current_host()
-                .and_then(DomuOnHost::running_domain)
-                .is_some()
-            {
-                starts.running.push(domu.name.clone());
-            }
+            correct_by_sight(domu, &mut starts.result);
         }
+        domus.retain(|domu| !started_once.contains(&domu.name));
         let limits = PlanLimits {
-            accepts_old_data: runner.args.accept_old_data,
-            tried: &starts.tried,
+            accepts_old_data: job.accepts_old_data,
+            tried: &tried,
         };
-        starts.last_plan = fleet.plan_failover(&domus, all_dead, limits);
+        starts.last_plan = fleet.plan_failover(&domus, &job.dead, limits);
+    }
+}
+
+/// A domU may run although its part was cut off, and may be down although its part has succeeded.
+fn correct_by_sight(domu: &Domu<'_>, result: &mut FailoverResult) {
+    let name = &domu.name;
+    if let Some(there) = domu
+        .current_host()
+        .filter(|it| it.running_domain().is_some())
+    {
+        result.started(name, there.host);
+    } else if let Some(DomuOutcome::Started(host)) = result.domus.get(name).cloned() {
+        let why = Failure::new(Exit::PartlyFailed, msg!("Not seen running: {}", name));
+        result.tried_in_vain(name, &host, why);
     }
 }
 

@@ -2,13 +2,15 @@
 
 use super::Starts;
 use super::parts::PartRunner;
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::failover::Declaration;
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Domu, RoomPlan};
-use crate::core::message::Message;
+use crate::core::inventory::Inventory;
 use crate::core::names::{DomuName, HostName, join, unique};
+use crate::failover::job::{Job, Work};
 use crate::failover::report::commands::failover_all_command;
+use crate::failover::report::{report_not_tried, report_problem};
 use crate::failover::whole_host::select::OrphanSelection;
 use crate::failover::{by_lists, report};
 use crate::host::context::Context;
@@ -19,17 +21,16 @@ use crate::system::console::ADVICE_INDENT;
 /// Prints what the operator is to agree to.
 pub(super) fn print_plan(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
     plan: &RoomPlan,
     on_old_data: &[DomuName],
-    has_overlooked: bool,
+    result: &FailoverResult,
 ) {
     warn_of_writes_that_may_be_lost(context, selection);
     let orphans = &selection.orphans;
     if orphans.has_no_wanted_domu() && selection.pacemaker_orphans.has_no_wanted_domu() {
-        report::print_nothing_to_start(context, selection, has_overlooked);
+        report::print_nothing_to_start(context, selection, result);
     }
     for request in &plan.without_room {
         let hosts = join(request.hosts.iter().map(|(host, _)| host), ", ");
@@ -48,14 +49,7 @@ pub(super) fn print_plan(
     if let Some(text) = by_lists::guessed_domus_warning(orphans, &planned, selection.all_dead) {
         context.warn(text);
     }
-    report::print_risks(
-        context,
-        args,
-        dead,
-        selection.fleet,
-        &plan.shares(),
-        on_old_data,
-    );
+    report::print_risks(context, job, selection.fleet, &plan.shares(), on_old_data);
 }
 
 /// Gives the warning about stopped domUs that the declaration on each survivor would give.
@@ -78,68 +72,79 @@ fn warn_of_writes_that_may_be_lost(context: Context<'_>, selection: &OrphanSelec
 }
 
 /// Prints the command for each survivor that has a part, and takes no commands from this host.
-pub(super) fn print_parts_left_to_operator(
+pub(super) fn report_parts_left_to_operator(
     runner: &PartRunner<'_>,
     selection: &OrphanSelection<'_>,
     plan: &RoomPlan,
     to_declare: &[&HostName],
+    result: &mut FailoverResult,
 ) {
     let shares = plan.shares();
     let mut hosts = unique(shares.keys().chain(to_declare).copied());
     hosts.retain(|host| !runner.can_command(host));
     for host in hosts {
         // A plain `failover ALL` there starts all that it can, so the rest is excepted.
-        let mut args = FailoverArgs {
-            fleet: false,
-            ..runner.args.clone()
+        let mut job = Job {
+            work: Work::AllHere,
+            ..runner.job.clone()
         };
         for domu in &selection.domus {
-            let could_start = domu.hosts_that_would_start(selection.all_dead, args.accept_old_data);
+            let could_start = domu.hosts_that_would_start(selection.all_dead, job.accepts_old_data);
             if could_start.contains(host) && plan.host_of(&domu.name) != Some(host) {
-                args.except.push(domu.name.clone());
+                job.except.push(domu.name.clone());
             }
         }
-        let mut command = failover_all_command(&args, runner.dead, &args.dead);
-        if args.accept_old_data {
+        let mut command = failover_all_command(&job);
+        if job.accepts_old_data {
             command += " --accept-old-data";
         }
-        let text = match shares.get(host) {
-            Some(share) => msg!(
+        let (context, advice) = (runner.context, [Advice::Fix(command).on(host)]);
+        if let Some(share) = shares.get(host) {
+            let text = msg!(
                 "{} accepts no commands from here, and has to start: {}",
                 host,
                 join(share, ", ")
-            ),
-            None => msg!(
-                "{} accepts no commands from here. Starts there will wait for {}.",
-                host,
-                runner.dead
-            ),
-        };
-        let advice = [Advice::Fix(command).on(host)];
-        runner
-            .context
-            .console
-            .print_with_advice(To::Err, &text, &advice, ADVICE_INDENT);
+            );
+            report_not_tried(context, To::Err, share, Note::new(text, advice), result);
+            continue;
+        }
+        let text = msg!(
+            "{} accepts no commands from here. Starts there will wait for {}.",
+            host,
+            job.host()
+        );
+        let is_stalled = selection
+            .fleet
+            .inventory_of(host)
+            .is_some_and(|it| it.has_stall_by(&job.dead));
+        // That host does its part by itself only while the cluster's failover is incomplete.
+        let is_awaited = job.is_unattended()
+            && !selection
+                .fleet
+                .inventory_of(host)
+                .is_some_and(|it| it.has_declared_dead(job.host()));
+        if is_stalled || is_awaited {
+            report_problem(context, Note::new(text, advice), result);
+        } else {
+            context
+                .console
+                .print_with_advice(To::Err, &text, &advice, ADVICE_INDENT);
+        }
     }
 }
 
 /// Names the domUs that are still down, each with what can be done.
-pub(super) fn print_not_started(
+pub(super) fn report_not_started(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
     starts: &Starts,
     on_old_data: &[DomuName],
+    result: &mut FailoverResult,
 ) {
     let OrphanSelection { fleet, orphans, .. } = selection;
-    report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
-    let again = failover_all_command(args, dead, &args.dead);
-    let print = |text: Message, advice: Advice| {
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[advice], ADVICE_INDENT);
-    };
+    report::report_pacemaker_domus(context, job, &selection.pacemaker_orphans, result);
+    let again = failover_all_command(job);
 
     let mut uncertain = Vec::new();
     for orphan in &orphans.to_start {
@@ -156,48 +161,76 @@ pub(super) fn print_not_started(
             "Not started, because their data may be old: {}",
             join(&uncertain, ", ")
         );
-        print(
-            text,
-            Advice::If(
-                msg!("the last writes may be lost"),
-                format!("{again} --accept-old-data"),
-            ),
+        let advice = Advice::If(
+            msg!("the last writes may be lost"),
+            format!("{again} --accept-old-data"),
+        );
+        report_not_tried(
+            context,
+            To::Err,
+            &uncertain,
+            Note::new(text, [advice]),
+            result,
         );
     }
-    report::print_remaining_orphans(
+    report::report_remaining_orphans(
         context,
-        args,
-        dead,
+        job,
         fleet,
         orphans,
         &[on_old_data, &uncertain].concat(),
+        result,
     );
 
     let plan = &starts.last_plan;
     if !plan.without_room.is_empty() {
-        let domus = join(plan.without_room.iter().map(|request| &request.domu), ", ");
-        let text = msg!("Not started, for lack of memory: {}", domus);
-        print(text, Advice::If(msg!("you have made room"), again.clone()));
+        let domus = plan.without_room.iter().map(|request| &request.domu);
+        let text = msg!(
+            "Not started, for lack of memory: {}",
+            join(domus.clone(), ", ")
+        );
+        let advice = Advice::If(msg!("you have made room"), again.clone());
+        report_not_tried(context, To::Err, domus, Note::new(text, [advice]), result);
     }
-    let mut failed = unique(starts.tried.iter().map(|(domu, _)| domu));
-    failed.retain(|domu| !starts.running.contains(domu));
-    if !failed.is_empty() {
-        let text = msg!("Not seen running: {}", join(failed, ", "));
-        print(text, Advice::If(msg!("that is resolved"), again));
+    let open = starts
+        .result
+        .domus
+        .iter()
+        .filter(|(_, outcome)| outcome.is_open());
+    let failed = join(open.map(|(domu, _)| domu), ", ");
+    if !failed.is_empty() && !job.is_dry_run {
+        let text = msg!("Not seen running: {}", failed);
+        let advice = Advice::If(msg!("that is resolved"), again);
+        context
+            .console
+            .print_with_advice(To::Err, &text, &[advice], ADVICE_INDENT);
     }
-    report::warn_of_other_absent_hosts(context, args, dead, &selection.declaration);
+    report::warn_of_other_absent_hosts(context, job, &selection.declaration);
 }
 
-pub(super) fn print_not_declared(context: Context<'_>, args: &FailoverArgs, dead: &HostName) {
+pub(super) fn report_not_declared(context: Context<'_>, job: &Job, result: &mut FailoverResult) {
     let text = msg!(
         "Not every host has finished its part, so a start may still wait for {}.",
-        dead
+        job.host()
     );
-    let again = Advice::If(
-        msg!("that is resolved"),
-        failover_all_command(args, dead, &args.dead),
+    let again = Advice::If(msg!("that is resolved"), failover_all_command(job));
+    report_problem(context, Note::new(text, [again]), result);
+}
+
+pub(super) fn report_stall_on_older_host(
+    context: Context<'_>,
+    there: &Inventory,
+    dead: &[HostName],
+    result: &mut FailoverResult,
+) {
+    let stalled = unique(
+        dead.iter()
+            .flat_map(|host| there.resources_stalled_by(host)),
     );
-    context
-        .console
-        .print_with_advice(To::Err, &text, &[again], ADVICE_INDENT);
+    let text = msg!(
+        "{} has an older xen-migrate, which ends no stall.",
+        there.host
+    );
+    let resume = Advice::Fix(format!("drbdadm resume-io {}", join(stalled, " ")));
+    report_problem(context, Note::new(text, [resume.on(&there.host)]), result);
 }

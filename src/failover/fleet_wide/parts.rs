@@ -1,20 +1,27 @@
-//! The parts of `failover --fleet` that a survivor does: starting its share, and saving that the
-//! hosts are dead.
+//! The parts of `failover --fleet` that a survivor does: ending its stalls, starting its share, and
+//! saving that the hosts are dead.
 //!
 //! Each part is a `failover ALL` with hidden options, in a worker process of its own. The worker
 //! for another host passes its command on, and so do its signals.
 
-use crate::cli::xen_migrate::{FailoverArgs, FailoverPart};
+use super::output;
+use crate::core::advice::Advice;
+use crate::core::advice::Note;
+use crate::core::contact::Ability;
+use crate::core::exit::Failure;
 use crate::core::exit::{CommandResult, Exit};
+use crate::core::failover_result::DomuOutcome;
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, RoomPlan};
-use crate::core::names::{HostName, join, unique};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join, unique};
+use crate::failover::job::{Job, Part, Reader, Work};
 use crate::failover::overlooked;
 use crate::failover::whole_host::{self, ask, declaration, select, workers};
+use crate::failover::{tell_cluster, views};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::history;
-use crate::migration::recover;
 use crate::msg;
 use crate::system::{To, WorkerEvent};
 
@@ -22,73 +29,127 @@ use crate::system::{To, WorkerEvent};
 /// sshd turns away more than ten logins at once.
 const MAX_PARALLEL_DECLARATIONS: usize = 8;
 
-/// Does the part that `args` names, here or on the host of `--on`.
+/// How much of its errors stands in for the result of a part that has sent none.
+const MAX_QUOTED_LINES: usize = 12;
+
+pub(in crate::failover) fn pass_on(
+    context: Context<'_>,
+    job: &Job,
+    part: &Part,
+    host: &HostName,
+) -> CommandResult {
+    let there = Job {
+        work: Work::Part {
+            part: part.clone(),
+            on: None,
+        },
+        ..job.clone()
+    };
+    fleet::pass_command(
+        context,
+        &hostname::host(context.system)?,
+        host,
+        there.words(),
+    )
+}
+
 pub(in crate::failover) fn run_part(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-) -> CommandResult {
-    let us = hostname::host(context.system)?;
-    if let Some(host) = &args.part.on {
-        return fleet::pass_command(context, &us, host, part_words(args, dead, &args.part));
+    job: &Job,
+    part: &Part,
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    if let Part::Share(domus) = part {
+        // The failover of each domU makes all checks itself.
+        let us = hostname::host(context.system)?;
+        let replicas = inspect::drbd_state(context.system, &us).replicas;
+        result.merge(workers::run_failovers(context, job, &us, &replicas, domus));
+        return Ok(());
     }
-    if args.part.only_declare {
-        return declare(context, args, dead);
-    }
-    // The failover of each domU makes all checks and probes itself.
-    let replicas = inspect::drbd_state(context.system, &us).replicas;
-    let exits = workers::run_failovers(context, args, dead, &us, &replicas, &args.part.share);
-    Ok(recover::combined_exit(&exits))
-}
-
-/// Probes the dead hosts, and saves the declaration as a `failover ALL` with nothing to start does.
-fn declare(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
-    let all_dead = whole_host::named_dead_hosts(args, dead);
+    // The other parts do not take the caller's word either.
     let host_state = whole_host::inspect_with_copies(context)?;
-    let cache = host_state.to_cache();
-    let fleet = ask::ask_fleet_with_host_state(context, host_state, &all_dead)?;
-    let selection = select::find_orphans(context, args, &fleet, &all_dead);
-    let exit =
-        declaration::declare_and_repair(context, args, &fleet.here.host, &selection.declaration);
-    crate::failover::warn_of_maintenance(context);
-    if overlooked::report_broken_configs(context, args, cache) {
-        return Ok(exit.combined_with(Exit::PartlyFailed));
+    let (job, fleet) = &ask::survey(
+        context,
+        job,
+        ask::inventory_for_failover(context, &host_state)?,
+    )?;
+    let selection = select::find_orphans(context, job, fleet);
+    if *part == Part::Prepare {
+        return declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
     }
-    Ok(exit)
+    declaration::declare_and_repair(context, job, fleet, &selection.declaration, result);
+    crate::failover::warn_of_maintenance(context);
+    overlooked::report_broken_configs(context, job, host_state.to_cache(), result);
+    Ok(())
 }
 
-/// The verb and the options of a part.
-fn part_words(args: &FailoverArgs, dead: &HostName, part: &FailoverPart) -> Vec<String> {
-    let mut words = vec![
-        "failover".to_string(),
-        "ALL".to_string(),
-        format!("--host={dead}"),
-        format!("--reason={}", args.reason.trim()),
-    ];
-    words.extend(args.dead.iter().map(|host| format!("--dead={host}")));
-    words.extend(args.except.iter().map(|domu| format!("--except={domu}")));
-    words.extend(part.share.iter().map(|domu| format!("--share={domu}")));
-    for (flag, is_set) in [
-        ("--yes", true),
-        ("--only-declare", part.only_declare),
-        ("--accept-old-data", args.accept_old_data),
-        ("--unattended", args.unattended),
-        ("--dry-run", args.dry_run),
-        ("--verbose", args.verbosity.verbose),
-        ("--quiet", args.verbosity.quiet),
-    ] {
-        if is_set {
-            words.push(flag.to_string());
+/// What has come from a part that has begun.
+struct PartOutput<'a> {
+    host: &'a HostName,
+    result: FailoverResult,
+    lines: Vec<String>,
+    has_succeeded: bool,
+}
+
+impl<'a> PartOutput<'a> {
+    fn new(host: &'a HostName) -> PartOutput<'a> {
+        PartOutput {
+            host,
+            result: FailoverResult::default(),
+            lines: Vec::new(),
+            has_succeeded: false,
         }
     }
-    words
+
+    /// Takes the line if it is a result. Whatever has failed there, the whole has only partly.
+    fn take_result(&mut self, line: &str) -> bool {
+        let Some(mut piece) = views::result_in_line(line) else {
+            return false;
+        };
+        for outcome in piece.domus.values_mut() {
+            if let DomuOutcome::Refused { why, .. } = outcome {
+                why.exit = Exit::PartlyFailed;
+            }
+        }
+        for problem in &mut piece.problems {
+            let Note { what, advice } = problem.to_note();
+            let note = Note::new(what, advice.into_iter().map(|advice| advice.on(self.host)));
+            *problem = Failure::with_subject(Exit::PartlyFailed, self.host, note);
+        }
+        self.result.merge(piece);
+        true
+    }
+
+    /// The result for a share. A part that was cut off sends none, and nor does an older host.
+    fn result_of_share(mut self, share: &[DomuName]) -> FailoverResult {
+        self.result.domus.retain(|domu, _| share.contains(domu));
+        for domu in share {
+            if self.result.domus.contains_key(domu) {
+                continue;
+            }
+            if self.has_succeeded {
+                self.result.started(domu, self.host);
+            } else {
+                let last_lines = &self.lines[self.lines.len().saturating_sub(MAX_QUOTED_LINES)..];
+                let quoted = last_lines
+                    .iter()
+                    .map(|line| Advice::Do(Message::plain(line.trim())));
+                let why = Note::new(msg!("Not seen running: {}", domu), quoted);
+                self.result.tried_in_vain(
+                    domu,
+                    self.host,
+                    Failure::of_note(Exit::PartlyFailed, why),
+                );
+            }
+        }
+        self.result
+    }
 }
 
 /// Runs the parts of one failover on the survivors.
 pub(super) struct PartRunner<'a> {
     pub context: Context<'a>,
-    pub args: &'a FailoverArgs,
-    pub dead: &'a HostName,
+    pub job: &'a Job,
     pub fleet: &'a Fleet,
 }
 
@@ -98,70 +159,110 @@ impl PartRunner<'_> {
         *host == self.fleet.here.host || self.fleet.accepts_commands(host)
     }
 
-    fn argv(&self, host: &HostName, part: &FailoverPart) -> Vec<String> {
-        let mut argv = vec!["xen-migrate".to_string()];
-        argv.extend(part_words(self.args, self.dead, part));
-        if *host != self.fleet.here.host {
-            argv.push(format!("--on={}", self.fleet.contact_name_of(host)));
-        } else {
-            let deniers = self.fleet.hosts_that_deny_the_key();
-            argv.extend(deniers.iter().map(|host| format!("--denied-by={host}")));
-        }
-        argv.extend(history::worker_options(self.context));
-        argv
+    fn is_older(&self, host: &HostName) -> bool {
+        let inventory = self.fleet.inventory_of(host);
+        inventory.is_none_or(|it| !it.release().supports(Ability::FailoverResults))
     }
 
-    /// Has all hosts start their shares side by side, and returns the exit code of each.
-    pub(super) fn start_shares(&self, plan: &RoomPlan) -> Vec<Exit> {
+    fn argv(&self, host: &HostName, part: Part) -> Vec<String> {
+        let is_elsewhere = *host != self.fleet.here.host;
+        let on = is_elsewhere.then(|| self.fleet.contact_name_of(host).clone());
+        let mut job = self.job.child(Work::Part { part, on });
+        if is_elsewhere {
+            // That host has a key of its own.
+            job.denied_by.clear();
+        }
+        if self.is_older(host) {
+            job.reader = Reader::Person;
+            job.silent.clear();
+        }
+        job.argv(self.context)
+    }
+
+    /// Has the other hosts end their stalls. If the cluster does not run here, one on which it does
+    /// tells it of `--except`.
+    pub(super) fn prepare_others(&self, dead: &[HostName], result: &mut FailoverResult) {
+        let (context, job) = (self.context, self.job);
+        if job.is_dry_run || job.is_unattended() {
+            return;
+        }
+        let mut must_tell =
+            !job.except.is_empty() && tell_cluster::own_cluster(context.system).is_none();
+        let mut hosts = Vec::new();
+        for there in &self.fleet.inventories()[1..] {
+            let (host, is_stalled) = (&there.host, there.has_stall_by(dead));
+            let runs_cluster = there.cluster.as_ref().is_some_and(|it| it.status.is_some());
+            if self.is_older(host) && is_stalled {
+                output::report_stall_on_older_host(context, there, dead, result);
+            } else if !self.is_older(host) && (is_stalled || (must_tell && runs_cluster)) {
+                must_tell &= !(runs_cluster && self.can_command(host));
+                hosts.push(host);
+            }
+        }
+        // What fails here is tried again with the declaration.
+        self.run_on(&hosts, &Part::Prepare, &mut FailoverResult::default());
+    }
+
+    /// Has all hosts start their shares side by side.
+    pub(super) fn start_shares(&self, plan: &RoomPlan) -> FailoverResult {
         let context = self.context;
         let mut shares = Vec::from_iter(plan.shares());
         shares.retain(|(host, _)| self.can_command(host));
+        let mut outputs: Vec<_> = shares
+            .iter()
+            .map(|(host, _)| PartOutput::new(host))
+            .collect();
         let mut waiting = shares.iter();
         let mut last_speaker = None;
-        let mut exits = Vec::new();
         context.system.run_workers(&mut |event| {
             match event {
                 WorkerEvent::SlotFree if !context.should_stop() => {
                     let (host, share) = waiting.next()?;
-                    let share = share.clone();
-                    return Some(self.argv(
-                        host,
-                        &FailoverPart {
-                            share,
-                            ..FailoverPart::default()
-                        },
-                    ));
+                    return Some(self.argv(host, Part::Share(share.clone())));
                 }
                 WorkerEvent::SlotFree => {}
-                // A result names its host. An error does not.
+                // A success names its host. An error does not.
                 WorkerEvent::Line {
-                    to: To::Out, line, ..
-                } => context.console.say(To::Out, line),
+                    worker,
+                    to: To::Out,
+                    line,
+                } => {
+                    if !outputs[worker].take_result(line) {
+                        context.console.say(To::Out, line);
+                    }
+                }
                 WorkerEvent::Line { worker, line, .. } => {
                     if last_speaker.replace(worker) != Some(worker) {
                         context.err(msg!("On {}:", shares[worker].0));
                     }
                     context.console.say(To::Err, line);
+                    outputs[worker].lines.push(line.to_string());
                 }
-                WorkerEvent::Ended { code, .. } => {
-                    exits.push(code.map_or(Exit::Failed, Exit::from_code))
+                WorkerEvent::Ended { worker, code } => {
+                    outputs[worker].has_succeeded = code == Some(0)
                 }
             }
             None
         });
-        exits
+        let mut result = FailoverResult::default();
+        for (output, (_, share)) in outputs.into_iter().zip(&shares) {
+            result.merge(output.result_of_share(share));
+        }
+        result
     }
 
     /// Has these hosts save that the others are dead. Returns whether all have succeeded.
-    pub(super) fn declare_on(&self, mut waiting: Vec<&HostName>) -> bool {
+    pub(super) fn declare_on(&self, hosts: &[&HostName], result: &mut FailoverResult) -> bool {
+        self.run_on(hosts, &Part::Declare, result)
+    }
+
+    /// Runs a part that starts nothing, on those of the hosts that take commands.
+    fn run_on(&self, hosts: &[&HostName], part: &Part, result: &mut FailoverResult) -> bool {
         let context = self.context;
-        let part = FailoverPart {
-            only_declare: true,
-            ..FailoverPart::default()
-        };
-        let mut begun: Vec<(&HostName, Vec<String>)> = Vec::new();
+        let mut waiting = hosts.to_vec();
+        waiting.retain(|host| self.can_command(host));
+        let mut begun: Vec<PartOutput<'_>> = Vec::new();
         let mut running: Vec<&HostName> = Vec::new();
-        let mut has_failed = false;
         context.system.run_workers(&mut |event| {
             match event {
                 WorkerEvent::SlotFree => {
@@ -169,29 +270,37 @@ impl PartRunner<'_> {
                         return None;
                     }
                     let is_free = |host: &&HostName| {
-                        !running.iter().any(|other| self.would_collide(host, other))
+                        *part != Part::Declare
+                            || !running.iter().any(|other| self.would_collide(host, other))
                     };
                     let host = waiting.remove(waiting.iter().position(is_free)?);
                     running.push(host);
-                    begun.push((host, Vec::new()));
-                    return Some(self.argv(host, &part));
+                    begun.push(PartOutput::new(host));
+                    return Some(self.argv(host, part.clone()));
                 }
-                WorkerEvent::Line { worker, line, .. } => begun[worker].1.push(line.to_string()),
+                WorkerEvent::Line { worker, line, .. } => {
+                    if !begun[worker].take_result(line) {
+                        begun[worker].lines.push(line.to_string());
+                    }
+                }
                 WorkerEvent::Ended { worker, code } => {
-                    running.retain(|host| *host != begun[worker].0);
-                    has_failed |= code != Some(0);
+                    running.retain(|host| *host != begun[worker].host);
+                    begun[worker].has_succeeded = code == Some(0);
                 }
             }
             None
         });
         print_outputs(context, &begun);
-        !has_failed && waiting.is_empty()
+        for output in &mut begun {
+            result.problems.append(&mut output.result.problems);
+        }
+        waiting.is_empty() && begun.iter().all(|output| output.has_succeeded)
     }
 
     /// Whether two survivors have a resource in common with a dead host. A declaration may promote
     /// and resync such a resource, so they take turns.
     fn would_collide(&self, host: &HostName, other: &HostName) -> bool {
-        let all_dead = whole_host::named_dead_hosts(self.args, self.dead);
+        let all_dead = &self.job.dead;
         let mut resources = self
             .fleet
             .inventory_of(host)
@@ -204,15 +313,15 @@ impl PartRunner<'_> {
 }
 
 /// Prints the output of each host. What several have said alike is printed once.
-fn print_outputs(context: Context<'_>, outputs: &[(&HostName, Vec<String>)]) {
-    for lines in unique(outputs.iter().map(|(_, lines)| lines)) {
+fn print_outputs(context: Context<'_>, outputs: &[PartOutput<'_>]) {
+    for lines in unique(outputs.iter().map(|output| &output.lines)) {
         if lines.is_empty() {
             continue;
         }
         let hosts = outputs
             .iter()
-            .filter(|(_, other)| other == lines)
-            .map(|(host, _)| host);
+            .filter(|output| output.lines == *lines)
+            .map(|output| output.host);
         context.err(msg!("On {}:", join(hosts, ", ")));
         for line in lines {
             context.console.say(To::Err, line);

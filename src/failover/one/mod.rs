@@ -17,8 +17,8 @@ use super::queue::{QueuePlace, QueuedStart};
 use super::running;
 use super::silence::SilenceCheck;
 use super::start;
+use super::tell_cluster;
 use super::whole_host;
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::command::OwnCommand;
@@ -30,6 +30,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -75,18 +76,18 @@ struct StartedDomu {
 pub(super) fn run(
     context: Context<'_>,
     domu: &DomuName,
-    args: &FailoverArgs,
+    job: &Job,
     cause: StartCause,
 ) -> CommandResult {
-    let mut end = attempt_failover(context, domu, args, cause, CheckPass::First)?;
+    let mut end = attempt_failover(context, domu, job, cause, CheckPass::First)?;
     // There is nothing to start, but the operator may still declare the domU's absent hosts dead.
     if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
-        return whole_host::declare_dead_for_running_domu(context, args, domu);
+        return whole_host::declare_dead_for_running_domu(context, job, domu);
     }
     if let AttemptEnd::NeedsConfirmation(dead) = end {
         context.confirm(&output::question_whether_off(&dead))?;
         let pass = CheckPass::AfterConfirmation(dead);
-        end = attempt_failover(context, domu, args, cause, pass)?;
+        end = attempt_failover(context, domu, job, cause, pass)?;
     }
     Ok(match end {
         AttemptEnd::Done(exit) => exit,
@@ -100,22 +101,24 @@ pub(super) fn run(
 fn attempt_failover(
     context: Context<'_>,
     domu: &DomuName,
-    args: &FailoverArgs,
+    job: &Job,
     cause: StartCause,
     pass: CheckPass,
 ) -> CommandResult<AttemptEnd> {
     let system = context.system;
     // In a `failover ALL`, a queue keeps the order in which the domUs start.
-    let is_part_of_failover_all = cause == StartCause::FailoverAll;
-    let queue_place = is_part_of_failover_all.then(|| QueuePlace::join(context, domu, &args.after));
+    let queue_place = match &job.work {
+        Work::DomuOfAll { after, .. } => Some(QueuePlace::join(context, domu, after)),
+        _ => None,
+    };
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
 
     // Check the domains on this host. The domU's disks are not known until its config is found.
     let host_state = inspect_host(context)?;
     let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
-    let domains = check_local_domains(&first_snapshot)
-        .map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    let domains =
+        check_local_domains(&first_snapshot).map_err(|refusal| refusal.failure(domu, &job.dead))?;
     if domains == LocalDomains::AlreadyRunning {
         output::print_already_running(context, &first_snapshot);
         return Ok(AttemptEnd::AlreadyRunning);
@@ -123,11 +126,11 @@ fn attempt_failover(
 
     // Check its disks and the other hosts.
     let config = find_config(context, &host_state, domu)?;
-    let checked = facts::check_failover(context, &host_state, &config, cause, args)?;
-    let queued = queue_place.map(|place| queued_start(context, place, &checked));
+    let checked = facts::check_failover(context, &host_state, &config, cause, job)?;
+    let queued = queue_place.map(|place| queued_start(context, job, place, &checked));
     if let CheckPass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&checked.plan, confirmed)
-            .map_err(|refusal| refusal.failure(domu, &args.dead))?;
+            .map_err(|refusal| refusal.failure(domu, &job.dead))?;
     }
     let old_data = checked.old_data_doubts(system);
 
@@ -135,20 +138,20 @@ fn attempt_failover(
     if pass == CheckPass::First {
         output::print_warnings(context, &us, &checked, &old_data);
     }
-    if args.dry_run {
+    if job.is_dry_run {
         output::print_dry_run(context, domu, &us);
         return Ok(AttemptEnd::Done(Exit::Done));
     }
-    let can_ask = pass == CheckPass::First && !args.yes && context.console.is_interactive();
+    let can_ask = pass == CheckPass::First && !job.is_confirmed && context.console.is_interactive();
     if can_ask && checked.relies_on_dead_hosts() {
         let dead = checked.plan.dead_hosts.clone();
         return Ok(AttemptEnd::NeedsConfirmation(dead));
     }
 
     // Start the domU. From here on, what is recorded has the operator's reason.
-    let reason = Some(args.reason.trim());
+    let reason = Some(job.reason.as_str());
     let context = Context { reason, ..context };
-    let started = start_with_history(context, &session, args, &checked, &first_snapshot, queued)?;
+    let started = start_with_history(context, &session, job, &checked, &first_snapshot, queued)?;
     let reminder = record_and_clean_up(
         context,
         &mut session,
@@ -157,6 +160,11 @@ fn attempt_failover(
         &old_data,
         &started,
     )?;
+    if job.voucher != Voucher::Cluster
+        && let Err(why) = tell_cluster::end_exception(system, domu)
+    {
+        context.err(msg!("Warning: {}", why));
+    }
     output::print_success(context, &us, domu, &started.warning, reminder);
 
     // This releases the domU's lock, which `finish_single_failover` takes anew to compare disks.
@@ -203,11 +211,18 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
 /// gets a check that the dead hosts stay silent meanwhile.
 fn queued_start<'a>(
     context: Context<'_>,
+    job: &Job,
     place: QueuePlace<'a>,
     checked: &CheckedFailover<'_>,
 ) -> QueuedStart<'a> {
     let drbd = &checked.gate.host_state.drbd;
-    let silence = SilenceCheck::from_plan(context.system, &checked.plan, &checked.fleet, drbd);
+    let silence = SilenceCheck::from_plan(
+        context.system,
+        &checked.plan,
+        &checked.fleet,
+        drbd,
+        &job.silent,
+    );
     QueuedStart::new(place, silence)
 }
 
@@ -216,7 +231,7 @@ fn queued_start<'a>(
 fn start_with_history(
     context: Context<'_>,
     session: &Session<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     checked: &CheckedFailover<'_>,
     first_snapshot: &DomuSnapshot,
     queued: Option<QueuedStart<'_>>,
@@ -241,7 +256,7 @@ fn start_with_history(
     } = start::start(
         context,
         session,
-        args,
+        job,
         checked,
         entry_at_home.as_ref(),
         queued,

@@ -1,73 +1,63 @@
 //! Spells the failover commands that the report advises. They keep the options that the operator
 //! has typed, so that they can be pasted.
 
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::failover::whole_host::named_dead_hosts;
+use crate::failover::job::{Job, Voucher, Work};
 use crate::system::quoted;
 
 /// The advice to fail one domU over by name, under this condition.
-pub(super) fn failover_advice_if(
-    args: &FailoverArgs,
-    domu: &DomuName,
-    condition: Message,
-) -> Advice {
-    Advice::If(condition, failover_command(args, domu))
+pub(super) fn failover_advice_if(job: &Job, domu: &DomuName, condition: Message) -> Advice {
+    Advice::If(condition, failover_command(job, domu))
 }
 
 /// The failover of one domU, with the options that were typed.
-pub(super) fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
+pub(super) fn failover_command(job: &Job, domu: &DomuName) -> String {
     // If the operator has typed no `--dead`, the failover of one domU finds the dead host by
     // itself. A failover that has `--dead` adds no host to it but the one that last ran the domU.
     // That need not be the one of `--host`, so this is named too.
-    let dead = match &args.host {
-        Some(host) if !args.dead.is_empty() => named_dead_hosts(args, host),
-        _ => Vec::new(),
+    let dead = if job.also_dead().is_empty() {
+        &[]
+    } else {
+        &job.dead[..]
     };
-    let reason = typed_reason(args);
+    let reason = typed_reason(job);
     let command = OwnCommand::Failover {
         domu,
-        dead: &dead,
+        dead,
         reason: reason.as_deref(),
     };
     command.to_string()
 }
 
-/// `failover ALL --host DEAD`, with `also_dead` as the hosts of `--dead`, and with the `--except`
-/// and the reason that were typed.
-pub(crate) fn failover_all_command(
-    args: &FailoverArgs,
-    dead: &HostName,
-    also_dead: &[HostName],
-) -> String {
-    let reason = typed_reason(args);
+/// `failover ALL`, with the dead hosts, the `--except` and the reason of the job.
+pub(crate) fn failover_all_command(job: &Job) -> String {
+    let reason = typed_reason(job);
     let command = OwnCommand::FailoverAll {
-        host: dead,
-        dead: also_dead,
-        except: &args.except,
-        fleet: args.fleet,
+        host: job.host(),
+        dead: job.also_dead(),
+        except: &job.except,
+        fleet: job.is_for_fleet(),
         reason: reason.as_deref(),
     };
     command.to_string()
 }
 
 /// The advice that has another host do its part of this failover.
-pub(super) fn failover_all_for(
-    args: &FailoverArgs,
-    dead: &HostName,
-    fleet: &Fleet,
-    host: &HostName,
-) -> Advice {
-    let args = FailoverArgs {
-        fleet: fleet.accepts_commands(host),
-        ..args.clone()
+pub(crate) fn failover_all_for(job: &Job, fleet: &Fleet, host: &HostName) -> Advice {
+    let job = &Job {
+        work: if fleet.accepts_commands(host) {
+            Work::AllInFleet
+        } else {
+            Work::AllHere
+        },
+        ..job.clone()
     };
-    let command = Advice::Fix(failover_all_command(&args, dead, &args.dead));
-    if args.fleet {
+    let command = Advice::Fix(failover_all_command(job));
+    if job.is_for_fleet() {
         command
     } else {
         command.on(host)
@@ -76,6 +66,6 @@ pub(super) fn failover_all_for(
 
 /// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be true
 /// after a dry run, or of another host.
-fn typed_reason(args: &FailoverArgs) -> Option<String> {
-    (!args.power_off).then(|| quoted(args.reason.trim()))
+fn typed_reason(job: &Job) -> Option<String> {
+    (job.voucher != Voucher::Switch).then(|| quoted(&job.reason))
 }

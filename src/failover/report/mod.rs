@@ -1,5 +1,5 @@
-//! What `failover ALL` prints about the domUs of a dead host. Nothing here asks a question or
-//! changes anything.
+//! What `failover ALL` prints about the domUs of a dead host. A `report_` function also adds
+//! it to the result. Nothing here asks a question or changes a host.
 //!
 //! This file has what comes before the starts, and the warnings at the very end. [`not_started`]
 //! names the domUs that are still down after the starts. Most advice repeats the operator's command
@@ -7,34 +7,29 @@
 //!
 //! [`Orphans`] has the domUs that are down, sorted by what the failover does with them. Advice
 //! about an [`Orphan`] is for the host that could start it, or else for this host.
-//!
-//! The dead hosts go by these names:
-//!
-//! * `dead` is the one of `--host`, and `args.dead` has those of `--dead`.
-//! * `all_dead` and [`named_dead_hosts`] are both of these together.
-//! * `declaration.hosts` are those that the failover declares dead.
 
 pub(super) mod commands;
 mod not_started;
 
 pub(super) use not_started::{
-    print_domus_with_maybe_old_data, print_pacemaker_domus, print_remaining_orphans,
+    report_domus_with_maybe_old_data, report_pacemaker_domus, report_remaining_orphans,
 };
 
-use super::by_lists;
 use super::overlooked;
-use super::whole_host::{OrphanSelection, named_dead_hosts, orphans_ready_on};
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
+use super::whole_host::{OrphanSelection, orphans_ready_on};
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::exit::{Exit, Failure};
 use crate::core::failover::{
     Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
+use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
@@ -45,19 +40,81 @@ use commands::{failover_advice_if, failover_all_command, failover_command};
 use std::collections::BTreeMap;
 use std::slice;
 
-/// Prints the domUs that will not be started, and the warnings that come before any question.
-///
-/// Returns whether a domU may have been *overlooked*: it may be down, and yet is not among the
-/// orphans, as when a host has not answered or no host has its config.
-pub(super) fn print_findings(
+fn print_note(context: Context<'_>, to: To, note: &Note) {
+    match note.advice.as_slice() {
+        [] => context.console.print_message(to, &note.what),
+        advice => context
+            .console
+            .print_with_advice(to, &note.what, advice, ADVICE_INDENT),
+    }
+}
+
+/// For a domU that stays down on purpose.
+pub(super) fn report_left_off(
     context: Context<'_>,
-    args: &FailoverArgs,
+    domu: &DomuName,
+    why: Note,
+    result: &mut FailoverResult,
+) {
+    print_note(context, To::Out, &why);
+    result.left_off(domu, &why);
+}
+
+/// For domUs that may have been running, and are not even tried.
+pub(super) fn report_not_tried<'d>(
+    context: Context<'_>,
+    to: To,
+    domus: impl IntoIterator<Item = &'d DomuName>,
+    why: Note,
+    result: &mut FailoverResult,
+) {
+    print_note(context, to, &why);
+    for domu in domus {
+        result.not_tried(domu, why.clone());
+    }
+}
+
+/// For what keeps the failover from being complete, and is about no known domU.
+pub(super) fn report_problem(
+    context: Context<'_>,
+    what: impl Into<Note>,
+    result: &mut FailoverResult,
+) {
+    let note = what.into();
+    print_note(context, To::Err, &note);
+    result
+        .problems
+        .push(Failure::of_note(Exit::PartlyFailed, note));
+}
+
+/// Reports the domUs that will not be started, and prints the warnings that come before any question.
+pub(super) fn report_findings(
+    context: Context<'_>,
+    job: &Job,
     selection: &OrphanSelection<'_>,
-) -> bool {
+    result: &mut FailoverResult,
+) {
     let (fleet, all_dead) = (selection.fleet, selection.all_dead);
-    print_stopped_on_purpose(context, args, &selection.orphans);
-    print_skipped(context, args, &fleet.here.host, &selection.orphans);
-    if !args.fleet {
+    // Each is open until something else is known of it.
+    for domu in selection.orphans.down_domus() {
+        result.not_tried(domu, msg!("{} has not been started yet.", domu).into());
+    }
+    for domu in &selection.excepted {
+        let text = msg!(
+            "{} is not started: {}",
+            domu,
+            msg!("--except has left it out")
+        );
+        let by_name = failover_advice_if(job, domu, msg!("it should run"));
+        result.left_off(domu, &Note::new(text, [by_name]));
+    }
+    for domu in &selection.down_again {
+        let why = msg!("it has run since the death of {}", job.host());
+        result.left_off(domu, &msg!("{} is not started: {}", domu, why).into());
+    }
+    report_stopped_on_purpose(context, job, &selection.orphans, result);
+    report_skipped(context, job, &fleet.here.host, &selection.orphans, result);
+    if !job.is_for_fleet() {
         warn_of_domus_that_may_lose_writes(context, &msg!("here"), &selection.declaration);
     }
     for warning in fleet.unasked_host_warnings(all_dead) {
@@ -67,25 +124,36 @@ pub(super) fn print_findings(
     for doubt in unique(doubts.map(|(_, doubt)| doubt)) {
         context.warn(doubt);
     }
-    let may_be_down =
-        overlooked::report_overlooked_domus(context, args, fleet, all_dead, &selection.domus);
-    by_lists::report_domus_without_config(context, &selection.without_config);
-    may_be_down || !selection.without_config.is_empty()
+    overlooked::report_overlooked_domus(context, job, fleet, &selection.domus, result);
+    for domu in &selection.without_config {
+        let why = msg!("no host that answers has its config");
+        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+        report_not_tried(context, To::Err, [domu], text.into(), result);
+    }
 }
 
 /// Names the domUs that `xen-migrate stop` has turned off.
-fn print_stopped_on_purpose(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
+fn report_stopped_on_purpose(
+    context: Context<'_>,
+    job: &Job,
+    orphans: &Orphans,
+    result: &mut FailoverResult,
+) {
     for (domu, mark) in &orphans.kept_off {
         let text = overlooked::stopped_on_purpose_message(context, domu, mark);
-        let advice = failover_advice_if(args, domu, msg!("it should run"));
-        context
-            .console
-            .print_with_advice(To::Out, &text, &[advice], ADVICE_INDENT);
+        let advice = failover_advice_if(job, domu, msg!("it should run"));
+        report_left_off(context, domu, Note::new(text, [advice]), result);
     }
 }
 
 /// Names the domUs that are skipped because of the dead host's list, or because the gate refuses.
-fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
+fn report_skipped(
+    context: Context<'_>,
+    job: &Job,
+    us: &HostName,
+    orphans: &Orphans,
+    result: &mut FailoverResult,
+) {
     for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
         let host = start_on.as_ref().unwrap_or(us);
         let text = msg!("{} is not started: {}", domu, reason.describe());
@@ -99,23 +167,25 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
                 } else {
                     Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
                 };
-                vec![correction, Advice::Then(failover_command(args, domu))]
+                vec![correction, Advice::Then(failover_command(job, domu))]
             }
             // These only suggest that the domU is not wanted, which the operator may know better.
             SkipReason::NotRunning(_)
             | SkipReason::Removed(_)
             | SkipReason::DisksOf(_)
             | SkipReason::Unlisted(_) => {
-                vec![failover_advice_if(args, domu, msg!("it should run"))]
+                vec![failover_advice_if(job, domu, msg!("it should run"))]
             }
         };
         let advice: Vec<_> = advice
             .into_iter()
             .map(|advice| advice.on(host).as_seen_from(us))
             .collect();
-        context
-            .console
-            .print_with_advice(To::Out, &text, &advice, ADVICE_INDENT);
+        if reason.may_have_been_running() {
+            report_not_tried(context, To::Out, [domu], Note::new(text, advice), result);
+        } else {
+            report_left_off(context, domu, Note::new(text, advice), result);
+        }
     }
 }
 
@@ -137,19 +207,15 @@ pub(super) fn warn_of_domus_that_may_lose_writes(
     ));
 }
 
-/// Says that there is nothing to start. `has_overlooked` is the result of [`print_findings`].
+/// Says that there is nothing to start.
 pub(super) fn print_nothing_to_start(
     context: Context<'_>,
     selection: &OrphanSelection<'_>,
-    has_overlooked: bool,
+    result: &FailoverResult,
 ) {
-    let orphans = &selection.orphans;
     // A domU may be down although there is nothing to start: `--except` has left it out, or the
     // findings have named it. The text then says "no other domU".
-    let has_named_a_domu = selection.has_excepted_orphans
-        || !orphans.kept_off.is_empty()
-        || !orphans.skipped.is_empty()
-        || has_overlooked;
+    let has_named_a_domu = !result.domus.is_empty() || !result.is_complete();
     let text = if has_named_a_domu {
         msg!(
             "Nothing to start: no other domU of {} is down.",
@@ -168,13 +234,12 @@ pub(super) fn print_nothing_to_start(
 /// `maybe_old` has those of them whose data may be old.
 pub(super) fn print_risks(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     fleet: &Fleet,
     shares: &BTreeMap<&HostName, Vec<DomuName>>,
     maybe_old: &[DomuName],
 ) {
-    let dead_names = join(named_dead_hosts(args, dead), ", ");
+    let dead_names = join(&job.dead, ", ");
     for (host, domus) in shares {
         context.out(msg!("Can be started on {}: {}", host, join(domus, ", ")));
     }
@@ -183,7 +248,7 @@ pub(super) fn print_risks(
         dead_names
     );
     // With `--power-off` the hosts are off, and their risks were told before that. So are fenced ones.
-    if !args.power_off && !args.unattended {
+    if job.voucher == Voucher::Person {
         context.console.print_message(To::Err, &text);
     }
     let named: Vec<_> = shares
@@ -220,8 +285,7 @@ pub(super) fn print_risks(
 /// them. They may have been declared dead only on the host that has now died.
 pub(super) fn warn_of_other_absent_hosts(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     declaration: &Declaration,
 ) {
     for host in &declaration.other_absent_hosts {
@@ -229,8 +293,11 @@ pub(super) fn warn_of_other_absent_hosts(
             "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
             host
         );
-        let also_dead = [&args.dead[..], slice::from_ref(host)].concat();
-        let command = failover_all_command(args, dead, &also_dead);
+        let dead = [&job.dead[..], slice::from_ref(host)].concat();
+        let command = failover_all_command(&Job {
+            dead,
+            ..job.clone()
+        });
         let advice = Advice::If(msg!("{} is dead", host), command);
         context
             .console
@@ -239,11 +306,10 @@ pub(super) fn warn_of_other_absent_hosts(
 }
 
 /// Warns of surviving hosts on which the operator has to declare the host dead too. Those that have
-/// a domU to start are left out, because [`print_remaining_orphans`] gives the command for them.
+/// a domU to start are left out, because [`report_remaining_orphans`] gives the command for them.
 pub(super) fn warn_of_survivors_to_notify(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
 ) {
     let OrphanSelection {
@@ -261,7 +327,7 @@ pub(super) fn warn_of_survivors_to_notify(
             host,
             join(&declaration.hosts, ", ")
         );
-        let advice = failover_all_for(args, dead, fleet, host);
+        let advice = failover_all_for(job, fleet, host);
         context
             .console
             .print_with_advice(To::Warning, &text, &[advice], ADVICE_INDENT);
@@ -269,13 +335,13 @@ pub(super) fn warn_of_survivors_to_notify(
 }
 
 /// Prints how many of the domUs that were down have been started, and how to bring them home later.
-pub(super) fn print_summary(
-    context: Context<'_>,
-    all_dead: &[HostName],
-    started: usize,
-    down_count: usize,
-) {
-    let dead = join(all_dead, ", ");
+pub(super) fn print_summary(context: Context<'_>, job: &Job, result: &FailoverResult) {
+    let dead = join(job.failed_hosts(), ", ");
+    let started = result.started_domus().len();
+    let down_count = started + result.open_count();
+    if down_count == 0 {
+        return;
+    }
     context.out(msg!(
         "{} of {} domUs of {} were started.",
         started,

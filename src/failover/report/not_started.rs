@@ -1,103 +1,114 @@
 //! Names the orphans that `failover ALL` has not started, and says who can start them: Pacemaker,
 //! another host, or the operator with a further command.
 //!
-//! `dead` is the host of `--host`. The advice about an [`Orphan`] is for the host that could start
-//! it (`start_on`), or else for this host.
+//! The advice about an [`Orphan`] is for the host that could start it, or else for this host.
 
 use std::slice;
 
-use super::ADVICE_INDENT;
 use super::commands::failover_all_for;
 use super::commands::{failover_advice_if, failover_all_command};
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
+use super::{ADVICE_INDENT, print_note, report_left_off, report_not_tried};
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Connection, Disk};
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
+use crate::failover::job::Job;
 use crate::failover::whole_host::orphans_ready_on;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 
 /// Names the domUs that are left to Pacemaker, if there are any.
-pub(in crate::failover) fn print_pacemaker_domus(
+pub(in crate::failover) fn report_pacemaker_domus(
     context: Context<'_>,
-    dead: &HostName,
+    job: &Job,
     clustered: &Orphans,
+    result: &mut FailoverResult,
 ) {
     if clustered.has_no_wanted_domu() {
         return;
     }
+    let dead = job.host();
     let domus = join(clustered.names_except_off(), ", ");
     let text = msg!("Pacemaker starts these when {} is fenced: {}", dead, domus);
     let advice = Advice::If(
         msg!("{} is off and cannot be fenced", dead),
         format!("stonith_admin --confirm {dead}"),
     );
-    context
-        .console
-        .print_with_advice(To::Out, &text, &[advice], ADVICE_INDENT);
+    let why = Note::new(text, [advice]);
+    // Only the failover of the fleet answers for every domU.
+    if job.is_for_fleet() {
+        return report_not_tried(context, To::Out, clustered.names_except_off(), why, result);
+    }
+    print_note(context, To::Out, &why);
+    for domu in clustered.names_except_off() {
+        result.left_off(domu, &why);
+    }
+    result.may_have_missed_its_aim = true;
 }
 
 /// Names the domUs whose data may be old, with one command that starts them all. After a power
 /// failure of all hosts that is every domU, so a command for each would be too much.
-pub(in crate::failover) fn print_domus_with_maybe_old_data(
+pub(in crate::failover) fn report_domus_with_maybe_old_data(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     us: &HostName,
     domus: &[DomuName],
+    result: &mut FailoverResult,
 ) {
     let text = msg!(
         "Not started, because the data on {} may be old: {}",
         us,
         join(domus, ", ")
     );
-    let again = failover_all_command(args, dead, &args.dead);
+    let again = failover_all_command(job);
     let command = format!("{again} --accept-old-data");
     let advice = Advice::If(msg!("the last writes may be lost"), command);
-    context
-        .console
-        .print_with_advice(To::Out, &text, &[advice], ADVICE_INDENT);
+    report_not_tried(context, To::Out, domus, Note::new(text, [advice]), result);
 }
 
 /// Prints what is left for the operator: the domUs that other hosts can start, those whose data may
 /// be old, those that no host can start, and those that may be off or running elsewhere. The domUs
 /// of `already_warned` get no second warning of old data.
-pub(in crate::failover) fn print_remaining_orphans(
+pub(in crate::failover) fn report_remaining_orphans(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     fleet: &Fleet,
     orphans: &Orphans,
     already_warned: &[DomuName],
+    result: &mut FailoverResult,
 ) {
     let us = &fleet.here.host;
-    if !args.fleet {
-        print_startable_elsewhere(context, args, dead, fleet, orphans);
+    if !job.is_for_fleet() {
+        report_startable_elsewhere(context, job, fleet, orphans, result);
     }
-    print_orphans_with_old_data(context, args, us, orphans, already_warned);
-    print_unstartable(context, fleet, orphans);
-    print_doubtful_orphans(context, args, us, orphans);
+    report_orphans_with_old_data(context, job, us, orphans, already_warned, result);
+    report_unstartable(context, fleet, orphans, result);
+    report_doubtful_orphans(context, job, us, orphans, result);
 }
 
 /// Names the domUs that each other host can start, with the command for that.
-fn print_startable_elsewhere(
+fn report_startable_elsewhere(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     fleet: &Fleet,
     orphans: &Orphans,
+    result: &mut FailoverResult,
 ) {
     // The first inventory is that of this host.
     let mut shares = Vec::new();
     for inventory in &fleet.inventories()[1..] {
         let (host, ready) = (&inventory.host, orphans_ready_on(orphans, &inventory.host));
         if !ready.is_empty() {
-            let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
-            shares.push((text, failover_all_for(args, dead, fleet, host)));
+            let text = msg!("Can be started on {}: {}", host, join(&ready, ", "));
+            let advice = failover_all_for(job, fleet, host);
+            for domu in &ready {
+                result.not_tried(domu, Note::new(text.clone(), [advice.clone()]));
+            }
+            shares.push((text, advice));
         }
     }
     for (position, (text, advice)) in shares.iter().enumerate() {
@@ -117,12 +128,13 @@ fn print_startable_elsewhere(
 }
 
 /// Names each domU whose data may be old even on the best host, with the failover that accepts it.
-fn print_orphans_with_old_data(
+fn report_orphans_with_old_data(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     us: &HostName,
     orphans: &Orphans,
     already_warned: &[DomuName],
+    result: &mut FailoverResult,
 ) {
     for orphan in &orphans.to_start {
         let domu = &orphan.domu;
@@ -130,12 +142,10 @@ fn print_orphans_with_old_data(
             && let Some(disk) = &orphan.maybe_old_disk_state
             && !already_warned.contains(domu)
         {
-            let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));
+            let advice = failover_advice_if(job, domu, msg!("its last writes may be lost"));
             let advice = advice.on(host).as_seen_from(us);
             let text = old_data_message(domu, host, disk);
-            context
-                .console
-                .print_with_advice(To::Out, &text, &[advice], ADVICE_INDENT);
+            report_not_tried(context, To::Out, [domu], Note::new(text, [advice]), result);
         }
     }
 }
@@ -157,7 +167,12 @@ fn old_data_message(domu: &DomuName, host: &HostName, disk: &Disk) -> Message {
 }
 
 /// Names the domUs that no host can start, and any split brain of a shared resource under them.
-fn print_unstartable(context: Context<'_>, fleet: &Fleet, orphans: &Orphans) {
+fn report_unstartable(
+    context: Context<'_>,
+    fleet: &Fleet,
+    orphans: &Orphans,
+    result: &mut FailoverResult,
+) {
     let domus: Vec<&DomuName> = orphans
         .to_start
         .iter()
@@ -172,7 +187,7 @@ fn print_unstartable(context: Context<'_>, fleet: &Fleet, orphans: &Orphans) {
         "No host that answers has the config and usable disks of: {}",
         join(&domus, ", ")
     );
-    console.print_message(To::Err, &text);
+    report_not_tried(context, To::Err, domus.clone(), text.into(), result);
     let mut splits = Vec::new();
     for found in fleet.domus_named(domus).iter().flat_map(Domu::problems) {
         if let Problem::SharedSplit(split) = found.problem {
@@ -187,37 +202,45 @@ fn print_unstartable(context: Context<'_>, fleet: &Fleet, orphans: &Orphans) {
 
 /// Names the domUs that are not started because they may be stopped on purpose, or may be running
 /// elsewhere.
-fn print_doubtful_orphans(
+fn report_doubtful_orphans(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     us: &HostName,
     orphans: &Orphans,
+    result: &mut FailoverResult,
 ) {
-    let console = context.console;
     for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
+        result.may_have_missed_its_aim = true;
         let home = start_on.as_ref().unwrap_or(us);
-        let advice = failover_advice_if(args, domu, msg!("it should run")).on(home);
+        let advice = failover_advice_if(job, domu, msg!("it should run")).on(home);
         let text = msg!("{} is stopped at its home, {}.", domu, home);
-        console.print_with_advice(To::Out, &text, &[advice.as_seen_from(us)], ADVICE_INDENT);
+        report_left_off(
+            context,
+            domu,
+            Note::new(text, [advice.as_seen_from(us)]),
+            result,
+        );
     }
     for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
         let host = start_on.as_ref().unwrap_or(us);
-        let advice = failover_advice_if(args, domu, msg!("it should run")).on(host);
+        let advice = failover_advice_if(job, domu, msg!("it should run")).on(host);
         let text = msg!(
             "{} is not started: cannot read whether it was stopped on purpose ({})",
             domu,
             why
         );
-        console.print_with_advice(To::Out, &text, &[advice.as_seen_from(us)], ADVICE_INDENT);
+        report_not_tried(
+            context,
+            To::Out,
+            [domu],
+            Note::new(text, [advice.as_seen_from(us)]),
+            result,
+        );
     }
     for (domu, hosts) in &orphans.maybe_running_elsewhere {
         let hosts = join(hosts, ", ");
         let text = msg!("{} is not started: it may be running on {}.", domu, hosts);
-        console.print_with_advice(
-            To::Out,
-            &text,
-            &[OwnCommand::Where(domu).as_see()],
-            ADVICE_INDENT,
-        );
+        let why = Note::new(text, [OwnCommand::Where(domu).as_see()]);
+        report_not_tried(context, To::Out, [domu], why, result);
     }
 }

@@ -3,13 +3,17 @@
 //! A host *may be dead* if nothing comes back from it, and neither DRBD nor another host shows that
 //! it is up ([`Fleet::may_be_dead`]).
 
-use crate::core::exit::CommandResult;
+use crate::core::cluster::status::NodeState;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::names::HostName;
+use crate::core::names::{HostName, add_host};
+use crate::failover::cluster_checks;
+use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
@@ -30,7 +34,9 @@ pub(crate) fn ask_fleet_with_host_state(
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
     let here = inventory_for_failover(context, &host_state)?;
-    ask_fleet_with_inventory(context, here, dead)
+    let fleet = ask_all_about(context, here, dead);
+    check_are_down(&fleet, dead)?;
+    Ok(fleet)
 }
 
 pub(crate) fn inventory_for_failover(
@@ -44,23 +50,80 @@ pub(crate) fn inventory_for_failover(
     Ok(here)
 }
 
-/// Like `ask_fleet_about_dead_hosts`, with the inventory of this host already taken.
-pub(crate) fn ask_fleet_with_inventory(
+/// Like `ask_fleet_about_dead_hosts`, for the hosts of a job. Also returns the job with what the
+/// answers and the cluster add to it.
+pub(in crate::failover) fn survey(
     context: Context<'_>,
+    job: &Job,
     here: Inventory,
-    dead: &[HostName],
+) -> CommandResult<(Job, Fleet)> {
+    let mut job = job.clone();
+    let is_part = matches!(job.work, Work::Part { .. });
+    let fleet = if job.is_unattended() && !is_part {
+        survey_after_fence(context, &mut job, here)?
+    } else {
+        let request = FleetRequest {
+            earlier_failures: job.earlier_failures(),
+            said_to_be_dead: job.hosts_to_probe(),
+            ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
+        };
+        fleet::ask(context.system, here, &request, &job.dead)
+    };
+    check_are_down(&fleet, &job.dead)?;
+    if job.voucher == Voucher::Person && !is_part {
+        cluster_checks::wait_until_lost(context, &job.dead)?;
+    }
+    job.denied_by = fleet.hosts_that_deny_the_key();
+    Ok((job, fleet))
+}
+
+/// The one probe of an unattended failover. It is for all hosts that are offline, so that no start
+/// waits for one. Those that were fenced earlier count as dead only if they are still silent.
+fn survey_after_fence(
+    context: Context<'_>,
+    job: &mut Job,
+    here: Inventory,
 ) -> CommandResult<Fleet> {
-    let fleet = ask_all_about(context, here, dead);
+    let system = context.system;
+    let status =
+        cluster_status::status(system).ok_or_else(|| failed(msg!("Pacemaker does not answer")))?;
+    let mut offline = job.dead.clone();
+    for node in status
+        .nodes
+        .iter()
+        .filter(|node| node.state == NodeState::Offline)
+    {
+        add_host(&mut offline, &node.name);
+    }
+    let fleet = ask_all_about(context, here, &offline);
+    if let Some(no_answer) = fleet
+        .no_answer(job.host())
+        .filter(|it| it.may_have_responded())
+    {
+        let text = msg!("{} may be up: {}", job.host(), no_answer.in_one_line());
+        return Err(Failure::new(Exit::Refused, text));
+    }
+    offline.retain(|host| fleet.may_be_dead(host));
+    let attributes = cluster_status::attributes(system).map_err(failed)?;
+    for host in offline.iter().filter(|host| status.is_down(host)) {
+        add_host(&mut job.dead, host);
+        job.except.extend(attributes.excepted_domus(host));
+    }
+    job.silent = offline;
+    Ok(fleet)
+}
+
+fn check_are_down(fleet: &Fleet, dead: &[HostName]) -> CommandResult<()> {
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
     // `--host`. `select_orphans` warns of the others.
     if let Some(host) = dead.first() {
-        fleet::check_host_name(&fleet, host)?;
+        fleet::check_host_name(fleet, host)?;
     }
     // A host that seems dead from here may only be cut off, so the other hosts have tried it too.
     for host in dead {
-        check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
+        check_host_is_down(fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }
-    Ok(fleet)
+    Ok(())
 }
 
 /// Asks all hosts, and has each probe the dead ones.

@@ -4,14 +4,16 @@
 //! ([`declare_after_starts`]). Otherwise it gets a question of its own ([`declare_if_confirmed`]).
 
 use super::ask::{ask_fleet_with_host_state, may_still_be_dead};
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::Declaration;
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, join};
 use crate::failover::declare::save_declaration;
+use crate::failover::job::Job;
 use crate::failover::running::named_and_running_domus;
+use crate::failover::{cluster_checks, note_end_of_cleanup, stalls, tell_cluster};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -19,26 +21,37 @@ use crate::migration::{recover, replicas};
 use crate::msg;
 use std::slice;
 
-/// Saves the declaration after the starts, and returns one exit code for both. `starts_exit` is
-/// that of the starts.
+/// What a typed `failover ALL` does as soon as it is accepted, before any start. `dead` are the
+/// hosts that show no sign of life. After a fence, each host has ended its stalls by itself.
+pub(crate) fn prepare(
+    context: Context<'_>,
+    job: &Job,
+    fleet: &Fleet,
+    dead: &[HostName],
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    if job.is_dry_run || job.is_unattended() {
+        return Ok(());
+    }
+    if fleet.here.has_stall_by(dead) {
+        stalls::end(context, &fleet.here.host, dead, result);
+    }
+    tell_cluster::keep_excepted_off(context.system, job, fleet)
+}
+
 pub(super) fn declare_after_starts(
     context: Context<'_>,
-    args: &FailoverArgs,
-    us: &HostName,
+    job: &Job,
+    fleet: &Fleet,
     declaration: &Declaration,
-    starts_exit: Exit,
-) -> Exit {
-    // A start may have been refused because a host has answered. Then none is declared dead.
-    if starts_exit != Exit::Done && !args.dry_run && !may_still_be_dead(context, &declaration.hosts)
-    {
-        return starts_exit;
+    result: &mut FailoverResult,
+) {
+    if job.is_dry_run {
+        return;
     }
-    let declared = declare_and_repair(context, args, us, declaration);
-    match starts_exit {
-        Exit::Done => declared,
-        // A refusal would promise that nothing has changed, but the declaration is a change.
-        Exit::Refused if !args.dry_run && !declaration.hosts.is_empty() => Exit::PartlyFailed,
-        _ => starts_exit,
+    // A start may have been refused because a host has answered. Then none is declared dead.
+    if result.exit_of_starts() == Exit::Done || may_still_be_dead(context, &declaration.hosts) {
+        declare_and_repair(context, job, fleet, declaration, result);
     }
 }
 
@@ -46,37 +59,35 @@ pub(super) fn declare_after_starts(
 /// start, which has asked no question yet.
 pub(super) fn declare_if_confirmed(
     context: Context<'_>,
-    args: &FailoverArgs,
-    us: &HostName,
+    job: &Job,
+    fleet: &Fleet,
     declaration: &Declaration,
-) -> Exit {
-    if declaration.hosts.is_empty() || args.dry_run {
-        return Exit::Done;
+    result: &mut FailoverResult,
+) {
+    if declaration.hosts.is_empty() || job.is_dry_run {
+        return;
     }
     let hosts = join(&declaration.hosts, ", ");
     let question = msg!("Is {} dead, and shall domUs start without it? [y/N]", hosts);
-    if args.yes {
-        return declare_and_repair(context, args, us, declaration);
-    }
-    if context.console.confirm(&question) == Some(true) {
-        // The operator may have taken long to answer, and a host may be back by now.
-        if may_still_be_dead(context, &declaration.hosts) {
-            return declare_and_repair(context, args, us, declaration);
-        }
+    // The operator may have taken long to answer, and a host may be back by now.
+    if job.is_confirmed
+        || (context.console.confirm(&question) == Some(true)
+            && may_still_be_dead(context, &declaration.hosts))
+    {
+        declare_and_repair(context, job, fleet, declaration, result);
     } else if !context.console.is_interactive() {
         context.warn(msg!(
             "To start domUs without {} from now on, add: --yes",
             hosts
         ));
     }
-    Exit::Done
 }
 
 /// Handles `failover DOMU` for a domU that runs here already. The hosts that its next start would
 /// wait for are declared dead, for all running domUs. The operator is asked about each host.
 pub(crate) fn declare_dead_for_running_domu(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     domu: &DomuName,
 ) -> CommandResult {
     let inventory = own_inventory::inspect(context, &InventoryScope::default(), None)?;
@@ -85,7 +96,7 @@ pub(crate) fn declare_dead_for_running_domu(
         .domu(domu)
         .here()
         .absent_hosts_not_declared_dead();
-    let mut exit = Exit::Done;
+    let mut result = FailoverResult::default();
     for dead in absent_hosts {
         let host_state = inspect_host(context)?;
         // A host that shows a sign of life is not declared dead. That is no failure, because the
@@ -94,7 +105,9 @@ pub(crate) fn declare_dead_for_running_domu(
         else {
             continue;
         };
-        if !fleet.may_be_dead(&dead) {
+        if !fleet.may_be_dead(&dead)
+            || cluster_checks::heard_by_cluster(context.system, slice::from_ref(&dead)).is_some()
+        {
             continue;
         }
         for warning in fleet.unasked_host_warnings(slice::from_ref(&dead)) {
@@ -106,28 +119,56 @@ pub(crate) fn declare_dead_for_running_domu(
         let domus = Vec::from_iter(&domus);
         let declaration =
             Declaration::for_failover_all(&fleet, vec![dead], &domus, &Orphans::default());
-        let us = &fleet.here.host;
-        exit = exit.combined_with(declare_if_confirmed(context, args, us, &declaration));
+        declare_if_confirmed(context, job, &fleet, &declaration, &mut result);
     }
-    Ok(exit)
+    Ok(result.exit())
+}
+
+/// Ends the stalls, saves the declaration, and tells the cluster.
+pub(crate) fn declare_and_repair(
+    context: Context<'_>,
+    job: &Job,
+    fleet: &Fleet,
+    declaration: &Declaration,
+    result: &mut FailoverResult,
+) {
+    let (us, dead) = (&fleet.here.host, &declaration.hosts[..]);
+    if job.is_dry_run {
+        return;
+    }
+    result.has_changed |= !dead.is_empty();
+    // After a signal or the deadline nothing more is changed, so the declaration is left undone.
+    if context.should_stop() {
+        return note_end_of_cleanup(result, us, Exit::PartlyFailed);
+    }
+    // A stalled disk has not got ahead of the dead host, so the declaration would leave it out.
+    if fleet.here.has_stall_by(dead) {
+        let vouched_for = if job.is_unattended() { &[] } else { dead };
+        stalls::end(context, us, vouched_for, result);
+    }
+    note_end_of_cleanup(result, us, save_and_repair(context, job, us, declaration));
+    // After the failover of one domU, the cluster must not start all others.
+    if job.is_unattended() || job.domu().is_some() {
+        return;
+    }
+    match tell_cluster::keep_excepted_off(context.system, job, fleet) {
+        Ok(()) => tell_cluster::confirm_deaths(context, dead, result),
+        Err(failure) => {
+            context.err(failure.text());
+            result.problems.push(failure);
+        }
+    }
 }
 
 /// Saves the declaration with the text of `--reason`, and repairs what the death of the hosts has
 /// left in disorder: their migrations, and the replicas of the survivors.
-pub(crate) fn declare_and_repair(
+fn save_and_repair(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     us: &HostName,
     declaration: &Declaration,
 ) -> Exit {
-    if args.dry_run {
-        return Exit::Done;
-    }
-    // After a signal or the deadline nothing more is changed, so the declaration is left undone.
-    if context.should_stop() {
-        return Exit::PartlyFailed;
-    }
-    let reason = Some(args.reason.trim());
+    let reason = Some(job.reason.as_str());
     let mut exit = save_declaration(Context { reason, ..context }, us, declaration);
     // These migrations could not be ended, because they were waiting for a dead host.
     for (domu, host) in &declaration.interrupted_migrations {

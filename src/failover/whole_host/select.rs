@@ -1,11 +1,11 @@
 //! Finds the *orphans* in the answers of the fleet: the domUs that the dead hosts leave down.
 //! Nothing is changed here.
 
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::names::{DomuName, HostName};
+use crate::failover::job::Job;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
@@ -24,48 +24,46 @@ pub(crate) struct OrphanSelection<'a> {
     pub pacemaker_orphans: Orphans,
     /// At least one of `domus` is not Pacemaker's. Only such a domU needs the declaration.
     pub has_non_pacemaker_domus: bool,
-    /// `--except` names a domU that is an orphan, or may be one. The report then must not say that
-    /// no domU is down.
-    pub has_excepted_orphans: bool,
+    /// The domUs of `--except` that are orphans, or may be.
+    pub excepted: Vec<DomuName>,
+    /// The domUs that are down again, and that the cluster does not start a second time.
+    pub down_again: Vec<DomuName>,
     /// The domUs that were running on the dead hosts, and of which no survivor has a config.
     pub without_config: Vec<DomuName>,
     /// What is saved if the operator confirms that the hosts are dead.
     pub declaration: Declaration,
 }
 
-impl OrphanSelection<'_> {
-    /// How many domUs are down that may have been running.
-    pub(crate) fn down_domu_count(&self) -> usize {
-        self.orphans.down_domu_count() + self.without_config.len()
-    }
-}
-
 /// Finds the orphans of the dead hosts. Refuses an `--except` that names no domU, and warns of a
 /// dead host that no host knows.
 pub(crate) fn select_orphans<'a>(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &'a Job,
     fleet: &'a Fleet,
-    all_dead: &'a [HostName],
 ) -> CommandResult<OrphanSelection<'a>> {
-    let has_excepted_orphans = check_excepted_domus(context, &args.except, fleet, all_dead)?;
-    Ok(OrphanSelection {
-        has_excepted_orphans,
-        ..find_orphans(context, args, fleet, all_dead)
-    })
+    if !job.is_unattended() {
+        let is_affected = |domu: &DomuName| may_be_orphan(&fleet.domu(domu), &job.dead);
+        fleet::check_except_option(
+            context,
+            &job.except,
+            KnownNames::InFleet(fleet),
+            is_affected,
+        )?;
+    }
+    Ok(find_orphans(context, job, fleet))
 }
 
 /// Like `select_orphans`, for an `--except` that has been checked before.
 pub(crate) fn find_orphans<'a>(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &'a Job,
     fleet: &'a Fleet,
-    all_dead: &'a [HostName],
 ) -> OrphanSelection<'a> {
+    let (all_dead, failed) = (&job.dead, job.failed_hosts());
     let managed_by_pacemaker = ExternallyManagedDomus::of_running_pacemaker(context.system);
 
     let mut domus = fleet.domus();
-    domus.retain(|domu| !args.except.contains(&domu.name));
+    domus.retain(|domu| !job.except.contains(&domu.name));
     let (pacemaker_domus, other_domus): (Vec<_>, Vec<_>) = domus
         .iter()
         .partition(|domu| managed_by_pacemaker.contains(&domu.name));
@@ -75,11 +73,32 @@ pub(crate) fn find_orphans<'a>(
 
     let hosts = hosts_to_declare(context, fleet, all_dead);
     let declaration = Declaration {
-        is_unattended: args.unattended,
+        is_unattended: job.is_unattended(),
         ..Declaration::for_failover_all(fleet, hosts, &other_domus, &orphans)
     };
-    let mut without_config = fleet.wanted_domus_without_config(all_dead);
-    without_config.retain(|domu| !args.except.contains(domu));
+
+    // The declaration must know all orphans. But each death has its own failover, and starts a
+    // domU only once.
+    let (mut open, mut down_again) = (Vec::new(), Vec::new());
+    for domu in other_domus
+        .into_iter()
+        .filter(|domu| !job.is_unattended() || domu.is_orphan(failed))
+    {
+        if job.is_unattended()
+            && !orphans.counts_as_stopped_on_purpose(&domu.name)
+            && has_run_since(job, domu)
+        {
+            down_again.push(domu.name.clone());
+        } else {
+            open.push(domu);
+        }
+    }
+    let orphans = Orphans::of(open, all_dead);
+
+    let mut excepted = job.except.clone();
+    excepted.retain(|domu| may_be_orphan(&fleet.domu(domu), failed));
+    let mut without_config = fleet.wanted_domus_without_config(failed);
+    without_config.retain(|domu| !job.except.contains(domu));
     OrphanSelection {
         without_config,
         fleet,
@@ -88,33 +107,19 @@ pub(crate) fn find_orphans<'a>(
         orphans,
         pacemaker_orphans,
         has_non_pacemaker_domus,
-        has_excepted_orphans: false,
+        excepted,
+        down_again,
         declaration,
     }
 }
 
-/// Checks the names of `--except`, and returns whether one of these domUs is an orphan, or may be
-/// one. An unknown name is refused. A domU that has nothing to do with the failover gets a warning.
-fn check_excepted_domus(
-    context: Context<'_>,
-    except: &[DomuName],
-    fleet: &Fleet,
-    all_dead: &[HostName],
-) -> CommandResult<bool> {
-    let orphans = Orphans::of(&fleet.domus_named(except), all_dead);
-    // drbd.conf does not name the peer of a `floating` resource. If that peer is lost, it may be a
-    // dead host, but the domU is not among `orphans`.
-    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of_floating_peer(all_dead);
-    let has_orphans = !orphans.has_no_wanted_domu() || except.iter().any(may_be_orphan);
+fn has_run_since(job: &Job, domu: &Domu<'_>) -> bool {
+    job.started_before.contains(&domu.name) || domu.has_gone_on_without(job.host())
+}
 
-    // A domU that is stopped on purpose would not be started, but the failover would report it.
-    let is_affected = |domu: &DomuName| {
-        orphans.names_except_off().any(|name| name == domu)
-            || orphans.counts_as_stopped_on_purpose(domu)
-            || may_be_orphan(domu)
-    };
-    fleet::check_except_option(context, except, KnownNames::InFleet(fleet), is_affected)?;
-    Ok(has_orphans)
+/// drbd.conf does not name the peer of a `floating` resource. If that is lost, it may be a dead host.
+fn may_be_orphan(domu: &Domu<'_>, dead: &[HostName]) -> bool {
+    domu.is_orphan(dead) || domu.may_be_orphan_of_floating_peer(dead)
 }
 
 /// Those of the named hosts that are known, and may be dead. A host that is clearly up has made the

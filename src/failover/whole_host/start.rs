@@ -6,15 +6,16 @@
 
 use std::collections::BTreeMap;
 
-use super::declaration::{declare_after_starts, declare_if_confirmed};
+use super::declaration::{declare_after_starts, declare_if_confirmed, prepare};
 use super::select::{OrphanSelection, orphans_ready_on, orphans_uncertain_on};
 use super::workers::run_failovers;
-use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::exit::{CommandResult, Exit};
+use crate::core::exit::CommandResult;
+use crate::core::failover_result::FailoverResult;
+use crate::core::fleet::Activity;
 use crate::core::names::{DomuName, HostName, join};
+use crate::failover::job::Job;
 use crate::failover::{by_lists, report};
 use crate::host::context::Context;
-use crate::migration::recover;
 use crate::msg;
 
 /// What becomes of the orphans that can start on this host.
@@ -28,83 +29,64 @@ struct OrphanChoice {
 }
 
 /// Starts the orphans that can start here once the operator has confirmed, and reports the others.
-/// The result is [`Exit::Done`] only if every domU that may have been running was started.
 pub(super) fn start_selected(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
-) -> CommandResult {
-    let us = &selection.fleet.here.host;
-    let choice = choose_orphans(context, args, selection);
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    let (fleet, declaration) = (selection.fleet, &selection.declaration);
+    let choice = choose_orphans(context, job, selection);
     if choice.chosen.is_empty() {
-        report_orphans_not_started(context, args, dead, selection, &choice);
+        report_orphans_not_started(context, job, selection, &choice, result);
         // The operator has not been asked yet whether the hosts are dead. Pacemaker's domUs need no
         // declaration, as it fences hosts itself.
         if selection.has_non_pacemaker_domus {
-            declare_if_confirmed(context, args, us, &selection.declaration);
+            declare_if_confirmed(context, job, fleet, declaration, result);
         }
-        // There are orphans and none was started, so the declaration cannot make this a success.
-        return Ok(Exit::PartlyFailed);
+        return Ok(());
     }
 
-    print_risks_and_confirm(context, args, dead, selection, &choice)?;
+    print_risks_and_confirm(context, job, selection, &choice)?;
+    prepare(context, job, fleet, &declaration.hosts, result)?;
     // The processes ask no question, so they get the operator's consent as an option.
-    let worker_args = &FailoverArgs {
-        accept_old_data: !choice.uncertain_chosen.is_empty(),
-        denied_by: selection.fleet.hosts_that_deny_the_key(),
-        ..args.clone()
+    let consented = Job {
+        accepts_old_data: !choice.uncertain_chosen.is_empty(),
+        ..job.clone()
     };
-    let chosen = &choice.chosen;
-    let exits = run_failovers(
+    result.merge(run_failovers(
         context,
-        worker_args,
-        dead,
-        us,
-        &selection.fleet.here.replicas,
-        chosen,
-    );
-    if !args.dry_run {
-        let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
-        report::print_summary(
-            context,
-            selection.all_dead,
-            started,
-            selection.down_domu_count(),
-        );
+        &consented,
+        &fleet.here.host,
+        &fleet.here.replicas,
+        &choice.chosen,
+    ));
+    if !job.is_dry_run {
+        report::print_summary(context, job, result);
     }
-    let starts_exit = recover::combined_exit(&exits);
-    let exit = declare_after_starts(
-        context,
-        worker_args,
-        us,
-        &selection.declaration,
-        starts_exit,
-    );
-    report_orphans_not_started(context, args, dead, selection, &choice);
-
-    // The orphans that were not chosen are still down, even if every start has succeeded.
-    if exit == Exit::Done && chosen.len() < selection.orphans.down_domu_count() {
-        return Ok(Exit::PartlyFailed);
-    }
-    Ok(exit)
+    declare_after_starts(context, job, fleet, declaration, result);
+    report_orphans_not_started(context, job, selection, &choice, result);
+    Ok(())
 }
 
 fn choose_orphans(
     context: Context<'_>,
-    args: &FailoverArgs,
+    job: &Job,
     selection: &OrphanSelection<'_>,
 ) -> OrphanChoice {
     let (fleet, orphans) = (selection.fleet, &selection.orphans);
     let us = &fleet.here.host;
     let uncertain = orphans_uncertain_on(orphans, us);
-    let (uncertain_chosen, uncertain_left_out) = if accepts_old_data(context, args) {
+    let (uncertain_chosen, uncertain_left_out) = if accepts_old_data(context, job) {
         (uncertain, Vec::new())
     } else {
         (Vec::new(), uncertain)
     };
     let mut chosen = orphans_ready_on(orphans, us);
     chosen.extend_from_slice(&uncertain_chosen);
+    if job.is_unattended() {
+        leave_to_busy_hosts(&mut chosen, selection);
+    }
     by_lists::sort_as_at_boot(&mut chosen, fleet);
     OrphanChoice {
         chosen,
@@ -113,11 +95,29 @@ fn choose_orphans(
     }
 }
 
+/// Takes out the domUs that may be in the share of another host, which is still starting that.
+fn leave_to_busy_hosts(chosen: &mut Vec<DomuName>, selection: &OrphanSelection<'_>) {
+    let dead = selection.all_dead;
+    let orphans = selection.domus.iter().filter(|domu| domu.is_orphan(dead));
+    let busy: Vec<&HostName> = orphans
+        .flat_map(|domu| domu.on_other_answering_hosts())
+        .filter(|there| there.activity == Activity::Working)
+        .map(|there| there.host)
+        .collect();
+    let accepts_old_data = false;
+    chosen.retain(|name| {
+        let hosts = selection
+            .fleet
+            .domu(name)
+            .hosts_that_would_start(dead, accepts_old_data);
+        !hosts.iter().any(|host| busy.contains(&host))
+    });
+}
+
 /// Prints the risks of starting the chosen domUs, and fails unless the operator agrees.
 fn print_risks_and_confirm(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
     choice: &OrphanChoice,
 ) -> CommandResult<()> {
@@ -128,8 +128,8 @@ fn print_risks_and_confirm(
         context.warn(text);
     }
     let shares = BTreeMap::from([(&selection.fleet.here.host, chosen.clone())]);
-    report::print_risks(context, args, dead, selection.fleet, &shares, uncertain);
-    if args.dry_run || args.yes {
+    report::print_risks(context, job, selection.fleet, &shares, uncertain);
+    if job.is_dry_run || job.is_confirmed {
         return Ok(());
     }
     let dead = join(selection.all_dead, ", ");
@@ -139,28 +139,28 @@ fn print_risks_and_confirm(
 /// Names the orphans that are left to Pacemaker, to other hosts, or to the operator.
 fn report_orphans_not_started(
     context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
+    job: &Job,
     selection: &OrphanSelection<'_>,
     choice: &OrphanChoice,
+    result: &mut FailoverResult,
 ) {
     let (fleet, orphans) = (selection.fleet, &selection.orphans);
-    report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
+    report::report_pacemaker_domus(context, job, &selection.pacemaker_orphans, result);
     // The last report warns of old data for each uncertain orphan that is not `already_warned`.
     let left_out = &choice.uncertain_left_out;
     let already_warned = if left_out.len() > 1 {
         // These share one warning, with one command that starts them all.
-        report::print_domus_with_maybe_old_data(context, args, dead, &fleet.here.host, left_out);
+        report::report_domus_with_maybe_old_data(context, job, &fleet.here.host, left_out, result);
         left_out
     } else {
         // These were named among the risks, before the question.
         &choice.uncertain_chosen
     };
-    report::print_remaining_orphans(context, args, dead, fleet, orphans, already_warned);
+    report::report_remaining_orphans(context, job, fleet, orphans, already_warned, result);
 }
 
 /// Old data needs the operator's consent. That is `--accept-old-data`, or the answer of a person
 /// at a terminal, who is warned of it before the question. `--yes` alone is not enough.
-pub(crate) fn accepts_old_data(context: Context<'_>, args: &FailoverArgs) -> bool {
-    args.accept_old_data || (context.console.is_interactive() && !args.yes)
+pub(crate) fn accepts_old_data(context: Context<'_>, job: &Job) -> bool {
+    job.accepts_old_data || (context.console.is_interactive() && !job.is_confirmed)
 }

@@ -4,9 +4,9 @@
 //!
 //! [attributes]: crate::core::cluster::attributes
 
-use crate::core::cluster::attributes::{FAILED_OVER, old_data_name};
+use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
 use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::status_file::Moment;
 use crate::host::observe::cluster_status::run_tool;
 use crate::system::System;
@@ -21,11 +21,7 @@ pub(crate) fn set_attribute(
     run_tool(system, "crm_attribute", &words).map(drop)
 }
 
-pub(crate) fn remove_attribute(
-    system: &dyn System,
-    node: &HostName,
-    name: &str,
-) -> Result<(), Message> {
+fn remove_attribute(system: &dyn System, node: &HostName, name: &str) -> Result<(), Message> {
     let words = ["--node", node.as_str(), "--name", name, "--delete"];
     run_tool(system, "crm_attribute", &words).map(drop)
 }
@@ -45,15 +41,38 @@ pub(crate) fn note_old_data(
     )
 }
 
+/// After this, no host starts a domU because of the fence of `node`.
+pub(crate) fn note_failed_over(
+    system: &dyn System,
+    us: &HostName,
+    node: &HostName,
+) -> Result<(), Message> {
+    set_attribute(system, node, FAILED_OVER, &author_and_time(system, us))
+}
+
+pub(crate) fn set_excepted(
+    system: &dyn System,
+    node: &HostName,
+    domus: &[DomuName],
+) -> Result<(), Message> {
+    match domus {
+        [] => remove_attribute(system, node, EXCEPTED),
+        _ => set_attribute(system, node, EXCEPTED, &join(domus, " ")),
+    }
+}
+
+/// Makes the cluster take the host for fenced, on the operator's word.
+pub(crate) fn confirm_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
+    run_tool(system, "stonith_admin", &["--confirm", node.as_str()]).map(drop)
+}
+
 fn author_and_time(system: &dyn System, us: &HostName) -> String {
     format!("{us} {}", Moment::from(system.now()))
 }
 
 /// Makes the cluster forget the fence, because its host may run domUs again.
 pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
-    system.log(&format!(
-        "{node} is up again, so its fence no longer counts"
-    ));
+    system.log(&format!("{node} may be up, so its fence no longer counts"));
     // If this stayed, the next fence would pass for done.
     remove_attribute(system, node, FAILED_OVER)?;
     let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];

@@ -22,6 +22,7 @@ mod third_replicas;
 
 use crate::cli::common::Verbosity;
 use crate::core::advice::Advice;
+use crate::core::exit::combined_exit;
 use crate::core::exit::failed;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
@@ -208,45 +209,4 @@ fn wait_for_xl(context: Context<'_>, domu: &DomuName) {
         && context.system.clock() < until
         && context.sleep(Duration::from_secs(1)) == SleepEnd::Elapsed
     {}
-}
-
-/// The exit code for several domUs: [`Exit::PartlyFailed`] if only some succeeded, else the worst.
-/// `Exit::max` would go by the numbers of the codes. Here a failure that changed nothing is better
-/// than one that did.
-pub(crate) fn combined_exit(exits: &[Exit]) -> Exit {
-    let rank = |exit: &Exit| match exit {
-        Exit::Done => 0,
-        Exit::Usage => 1,
-        Exit::Refused => 2,
-        Exit::Unreachable => 3,
-        Exit::Failed => 4,
-        Exit::PartlyFailed => 5,
-        Exit::Undecided => 6,
-    };
-    match exits.iter().copied().max_by_key(rank) {
-        None | Some(Exit::Done) => Exit::Done,
-        Some(_) if exits.contains(&Exit::Done) => Exit::PartlyFailed,
-        Some(worst) => worst,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn of_several_that_all_went_wrong_the_worst_counts() {
-        for (ends, exit) in [
-            (vec![Exit::Done, Exit::Done], Exit::Done),
-            (vec![Exit::Refused, Exit::Failed], Exit::Failed),
-            (
-                vec![Exit::Undecided, Exit::Failed, Exit::Unreachable],
-                Exit::Undecided,
-            ),
-            (vec![Exit::Done, Exit::Refused], Exit::PartlyFailed),
-            (vec![Exit::Refused], Exit::Refused),
-        ] {
-            assert_eq!(combined_exit(&ends), exit, "{ends:?}");
-        }
-    }
 }

@@ -74,6 +74,14 @@ impl StartInquiry {
         self
     }
 
+    /// Neither asks nor probes these hosts, which the same command has just found silent.
+    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> StartInquiry {
+        for host in hosts {
+            self.peers.set_state(host, PeerState::NotReachedByProbe);
+        }
+        self
+    }
+
     /// Neither asks nor probes the absent hosts. This is for a failover, which probes them itself.
     pub(crate) fn skipping_absent_hosts(
         mut self,

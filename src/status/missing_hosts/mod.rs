@@ -263,7 +263,9 @@ impl<'a> MissingHosts<'a> {
             }
         }
         if domus.is_empty() {
-            return Vec::new();
+            // A tiebreaker holds up no start, but can stall a domU.
+            let has_stall = !self.fleet.domus_stalled_by(dead).is_empty();
+            return Vec::from_iter(has_stall.then(|| self.failover_all(dead)));
         }
         let text = msg!(
             "These would wait for it at their next start: {}",

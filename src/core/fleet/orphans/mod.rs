@@ -183,7 +183,17 @@ impl Domu<'_> {
             .any(is_floating_and_cut_off)
     }
 
-    fn is_orphan(&self, dead: &[HostName]) -> bool {
+    /// Whether a survivor has saved the death of `host` for all its disks there. It has then run
+    /// since that death, or was left off on purpose.
+    pub(crate) fn has_gone_on_without(&self, host: &HostName) -> bool {
+        self.hosts.iter().any(|on_host| {
+            let inventory = self.inventory_for_failover(on_host.host);
+            !on_host.disks.iter().any(DiskOnHost::is_shared)
+                && inventory.is_some_and(|it| on_host.is_declared_dead(host, &it.dead_hosts))
+        })
+    }
+
+    pub(crate) fn is_orphan(&self, dead: &[HostName]) -> bool {
         self.depends_on_any(dead) && !self.is_alive_without(dead)
     }
 

@@ -156,6 +156,13 @@ fn view(lab: &Lab, host: &str) -> String {
     let (mut nodes, mut resources, mut history) = (String::new(), String::new(), String::new());
     let mut votes = 0;
     for (node, state) in &states {
+        // Corosync hears no host that is off.
+        let is_off = lab.with(|fleet| fleet.hosts.get(node).is_some_and(|it| !it.powered));
+        let state = if is_off && state == "online" {
+            &"lost".to_string()
+        } else {
+            state
+        };
         let is_online = matches!(state.as_str(), "online" | "rejoined" | "early");
         let is_unclean = matches!(state.as_str(), "lost" | "unfenceable");
         votes += usize::from(is_online);

@@ -1,0 +1,187 @@
+//! What `status` says of a host that the cluster has lost: which domUs its loss stalls, and what has
+//! come of its failover.
+
+use super::cluster::ClusterAdvice;
+use crate::core::advice::{Advice, Note};
+use crate::core::cluster::status::ClusterStatus;
+use crate::core::cluster::unattended::{FenceRecord, is_stalled_by_fencing};
+use crate::core::command::OwnCommand;
+use crate::core::failover_result::DomuOutcome;
+use crate::core::fleet::Fleet;
+use crate::core::inventory::Inventory;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::msg;
+use std::collections::BTreeMap;
+
+/// The record of one fence on each host that has one.
+type Records<'a> = BTreeMap<&'a HostName, &'a FenceRecord>;
+
+impl Fleet {
+    pub(super) fn advice_after_fence(
+        &self,
+        dead: &HostName,
+        status: &ClusterStatus,
+    ) -> ClusterAdvice {
+        let mut records = Records::new();
+        for (host, report) in self.cluster_reports() {
+            let record = report
+                .fences
+                .iter()
+                .find(|record| record.host.same_host(dead));
+            records.extend(record.map(|record| (host, record)));
+        }
+        let coordinator = status.coordinator();
+        let is_first_attempt = records.iter().any(|(host, record)| {
+            coordinator.is_some_and(|it| it.same_host(host)) && !record.is_incomplete()
+        });
+        let trying = records
+            .iter()
+            .find(|(_, record)| record.is_incomplete() && !record.obstacles_as_text.is_empty());
+
+        let mut advice = Vec::new();
+        let mut needs_typed_failover = false;
+        if records.values().any(|record| record.is_done) {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, and the failover is complete."
+            )));
+            advice.extend(self.why_domus_are_down(&records, |outcome| !outcome.is_open()));
+            let mut reports = self.cluster_reports().into_iter();
+            if let Some((host, _)) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead)) {
+                let power_on =
+                    OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
+                advice.push(power_on.on(host));
+            }
+            advice.push(OwnCommand::Rebalance.as_fix().once_host_is_up(dead));
+        } else if let Some((host, record)) = trying.filter(|_| !is_first_attempt) {
+            let mut reasons = self.why_domus_are_down(&records, |_| true);
+            reasons.extend(other_obstacles(host, record));
+            if reasons.is_empty() {
+                reasons.push(Advice::Do(msg!("No domU is left to start.")));
+            }
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it. The failover is incomplete, and {} keeps trying:",
+                host
+            )));
+            advice.extend(reasons);
+        } else if let Some(host) = coordinator {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, and {} is doing the failover.",
+                host
+            )));
+        } else {
+            advice.push(Advice::Do(msg!(
+                "The cluster has fenced it, but no host does the failover."
+            )));
+            needs_typed_failover = true;
+        }
+        advice.extend(self.sentence_of_stalled_domus(dead));
+        ClusterAdvice {
+            advice,
+            needs_typed_failover,
+        }
+    }
+
+    /// The reason for each domU that is still down. One that `stop` keeps off has it in the table.
+    fn why_domus_are_down(
+        &self,
+        records: &Records<'_>,
+        counts: fn(&DomuOutcome) -> bool,
+    ) -> Vec<Advice> {
+        let mut outcomes: BTreeMap<&DomuName, (&HostName, &DomuOutcome)> = BTreeMap::new();
+        // A start ends all refusals, and a host that has tried knows more than one that has not.
+        let weight = |outcome: &DomuOutcome| (outcome.is_started(), outcome.host().is_some());
+        for (host, record) in records {
+            for (domu, outcome) in record.result.iter().flat_map(|result| &result.domus) {
+                if counts(outcome)
+                    && outcomes
+                        .get(domu)
+                        .is_none_or(|(_, known)| weight(outcome) > weight(known))
+                {
+                    outcomes.insert(domu, (outcome.host().unwrap_or(host), outcome));
+                }
+            }
+        }
+        let mut paragraphs = Vec::new();
+        for domu in self.domus_named(outcomes.keys().copied()) {
+            let (host, outcome) = outcomes[&domu.name];
+            if let Some(mut note) = outcome.why_down()
+                && !domu
+                    .current_host()
+                    .is_some_and(|there| there.running_domain().is_some())
+                && !domu.is_kept_off()
+            {
+                if let Some(tried_on) = outcome.host() {
+                    note.what = msg!("{}: {}", tried_on, note.what);
+                }
+                paragraphs.push(as_lines(note, host));
+            }
+        }
+        unique(paragraphs).concat()
+    }
+
+    pub(crate) fn domus_stalled_by(&self, dead: &HostName) -> Vec<&DomuName> {
+        let mut domus = Vec::new();
+        for inventory in self.inventories() {
+            let stalled = inventory.resources_stalled_by(dead);
+            let configs = inventory.configs.iter();
+            let on_them = configs
+                .filter(|config| config.resources.iter().any(|name| stalled.contains(&name)));
+            domus.extend(on_them.map(|config| &config.domu));
+        }
+        domus
+    }
+
+    pub(super) fn sentence_of_stalled_domus(&self, dead: &HostName) -> Option<Advice> {
+        let domus = self.domus_stalled_by(dead);
+        let text = msg!(
+            "These are stalled, because their writes wait for it: {}",
+            join(&domus, ", ")
+        );
+        (!domus.is_empty()).then_some(Advice::Do(text))
+    }
+}
+
+/// What the record has beside the outcomes of domUs.
+fn other_obstacles(host: &HostName, record: &FenceRecord) -> Vec<Advice> {
+    let Some(result) = &record.result else {
+        return record
+            .obstacles_as_text
+            .iter()
+            .cloned()
+            .map(Advice::Do)
+            .collect();
+    };
+    result
+        .problems
+        .iter()
+        .flat_map(|problem| as_lines(problem.to_note(), host))
+        .collect()
+}
+
+/// A note that was written on `host`, as lines below another one.
+fn as_lines(note: Note, host: &HostName) -> Vec<Advice> {
+    let commands = note.advice.into_iter().map(|advice| advice.on(host));
+    [Advice::Do(note.what)]
+        .into_iter()
+        .chain(commands)
+        .collect()
+}
+
+impl Inventory {
+    /// The resources on this host whose writes wait until `dead` is fenced.
+    pub(crate) fn resources_stalled_by(&self, dead: &HostName) -> Vec<&ResourceName> {
+        let mut stalled = Vec::new();
+        for configured in self.configured.iter().filter(|it| it.has_host(dead)) {
+            let replica = self.replica(&configured.resource);
+            if replica.is_some_and(|it| is_stalled_by_fencing(it, configured)) {
+                stalled.push(&configured.resource);
+            }
+        }
+        stalled
+    }
+
+    pub(crate) fn has_stall_by(&self, dead: &[HostName]) -> bool {
+        dead.iter()
+            .any(|host| !self.resources_stalled_by(host).is_empty())
+    }
+}

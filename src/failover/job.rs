@@ -1,0 +1,326 @@
+//! A failover as a value. The command line is read once, here, and the processes that a failover
+//! starts get theirs from [`Job::argv`].
+
+use crate::cli::common::{self, BadValue, Verbosity};
+use crate::cli::migrate::DomuArgument;
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::advice::Advice;
+use crate::core::command::REASON_PLACEHOLDER;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::HostAnswer;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, has_host, unique};
+use crate::host::context::Context;
+use crate::host::store::history;
+use crate::msg;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Job {
+    pub work: Work,
+    pub voucher: Voucher,
+    pub reason: String,
+    /// The host of `--host`, and then those of `--dead`. Only for a single domU there may be none.
+    pub dead: Vec<HostName>,
+    pub except: Vec<DomuName>,
+    /// The domUs that the cluster has started since this death.
+    pub started_before: Vec<DomuName>,
+    /// No question is asked.
+    pub is_confirmed: bool,
+    pub is_dry_run: bool,
+    pub accepts_old_data: bool,
+    /// These hosts have just denied the key, and sshd punishes more attempts.
+    pub denied_by: Vec<HostName>,
+    /// The cluster has lost these hosts, and the one probe of this failover has found them silent.
+    pub silent: Vec<HostName>,
+    pub verbosity: Verbosity,
+    pub reader: Reader,
+}
+
+/// Who vouches that the dead hosts are off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Voucher {
+    Person,
+    /// The failover first switches them off. Its other processes act as for a person.
+    Switch,
+    /// Pacemaker has fenced them, and nobody is there to accept a risk.
+    Cluster,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// `failover DOMU`.
+    Domu(DomuName),
+    /// One domU of a `failover ALL`, which is created `after` these others.
+    DomuOfAll {
+        domu: DomuName,
+        after: Vec<DomuName>,
+    },
+    /// A domU that is a resource of Pacemaker, in a cluster that the operator has made.
+    DomuOfPacemaker(DomuName),
+    /// `failover ALL`.
+    AllHere,
+    /// `failover ALL --fleet`.
+    AllInFleet,
+    /// A survivor's part of that. It is passed on if it is for another host.
+    Part { part: Part, on: Option<HostName> },
+    /// `failover ALL --not-dead`.
+    TakeBack,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Part {
+    /// What comes before any start.
+    Prepare,
+    /// Start these domUs, in this order.
+    Share(Vec<DomuName>),
+    /// Save that the hosts are dead.
+    Declare,
+}
+
+/// Who reads the result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reader {
+    Person,
+    /// `--json`.
+    Script,
+    /// The failover that this one is a part of.
+    Parent,
+}
+
+impl Job {
+    /// Refuses options that do not go together.
+    pub(super) fn from_args(args: &FailoverArgs) -> CommandResult<Job> {
+        if !args.not_dead {
+            check_reason(args)?;
+        }
+        if args.json && !args.yes && !args.dry_run {
+            return Err(usage(msg!(
+                "--json asks no question. Add: --yes, or --dry-run"
+            )));
+        }
+        Ok(Job {
+            work: work_of(args)?,
+            voucher: match (args.unattended, args.power_off) {
+                (true, _) => Voucher::Cluster,
+                (_, true) => Voucher::Switch,
+                _ => Voucher::Person,
+            },
+            reason: args.reason.trim().to_string(),
+            dead: unique(args.host.iter().chain(&args.dead).cloned()),
+            except: args.except.clone(),
+            started_before: Vec::new(),
+            is_confirmed: args.yes,
+            is_dry_run: args.dry_run,
+            accepts_old_data: args.accept_old_data,
+            denied_by: args.denied_by.clone(),
+            silent: args.silent.clone(),
+            verbosity: args.verbosity,
+            reader: match (args.json, args.results) {
+                (true, _) => Reader::Script,
+                (_, true) => Reader::Parent,
+                _ => Reader::Person,
+            },
+        })
+    }
+
+    pub(super) fn after_fence(work: Work, fenced: Vec<HostName>, reason: &str) -> Job {
+        Job {
+            work,
+            voucher: Voucher::Cluster,
+            reason: reason.to_string(),
+            dead: fenced,
+            except: Vec::new(),
+            started_before: Vec::new(),
+            is_confirmed: true,
+            is_dry_run: false,
+            accepts_old_data: false,
+            denied_by: Vec::new(),
+            silent: Vec::new(),
+            verbosity: Verbosity {
+                verbose: false,
+                quiet: true,
+            },
+            reader: Reader::Person,
+        }
+    }
+
+    /// The job of a process that does some of this one's work.
+    pub(super) fn child(&self, work: Work) -> Job {
+        Job {
+            work,
+            is_confirmed: true,
+            reader: Reader::Parent,
+            ..self.clone()
+        }
+    }
+
+    /// The host of `--host`. A job for a single domU has none.
+    pub(super) fn host(&self) -> &HostName {
+        &self.dead[0]
+    }
+
+    /// The hosts of `--dead`.
+    pub(super) fn also_dead(&self) -> &[HostName] {
+        match self.domu() {
+            Some(_) => &self.dead,
+            None => &self.dead[1..],
+        }
+    }
+
+    /// The hosts whose domUs are to start. The cluster has a failover for each death, in which the
+    /// earlier ones only must not stand in the way.
+    pub(super) fn failed_hosts(&self) -> &[HostName] {
+        match self.voucher {
+            Voucher::Cluster => &self.dead[..1],
+            Voucher::Person | Voucher::Switch => &self.dead,
+        }
+    }
+
+    pub(super) fn domu(&self) -> Option<&DomuName> {
+        match &self.work {
+            Work::Domu(domu) | Work::DomuOfAll { domu, .. } | Work::DomuOfPacemaker(domu) => {
+                Some(domu)
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_for_fleet(&self) -> bool {
+        self.work == Work::AllInFleet
+    }
+
+    /// Whether the rules of [`crate::core::cluster::unattended`] apply.
+    pub(super) fn is_unattended(&self) -> bool {
+        self.voucher == Voucher::Cluster && !matches!(self.work, Work::DomuOfPacemaker(_))
+    }
+
+    pub(super) fn hosts_to_probe(&self) -> Vec<HostName> {
+        let mut hosts = self.dead.clone();
+        hosts.retain(|host| !has_host(&self.silent, host));
+        hosts
+    }
+
+    /// What is known of the hosts that are not asked again.
+    pub(super) fn earlier_failures(&self) -> Vec<HostAnswer> {
+        let denials = self.denied_by.iter().map(HostAnswer::of_denied_key);
+        denials
+            .chain(self.silent.iter().map(HostAnswer::of_silence))
+            .collect()
+    }
+
+    /// The command line of a process on this host.
+    pub(super) fn argv(&self, context: Context<'_>) -> Vec<String> {
+        [
+            vec!["xen-migrate".to_string()],
+            self.words(),
+            history::worker_options(context),
+        ]
+        .concat()
+    }
+
+    /// The verb and the options of a [child](Job::child).
+    pub(super) fn words(&self) -> Vec<String> {
+        let mut words = vec!["failover".to_string()];
+        if let Some(domu) = self.domu() {
+            words.push(domu.to_string());
+        } else {
+            words.extend(["ALL".to_string(), format!("--host={}", self.host())]);
+            words.extend(self.except.iter().map(|domu| format!("--except={domu}")));
+        }
+        words.push(format!("--reason={}", self.reason));
+        words.extend(self.also_dead().iter().map(|host| format!("--dead={host}")));
+        words.extend(
+            self.denied_by
+                .iter()
+                .map(|host| format!("--denied-by={host}")),
+        );
+        words.extend(self.silent.iter().map(|host| format!("--silent={host}")));
+        if let Work::DomuOfAll { after, .. } = &self.work {
+            words.push("--only-up-to-date".to_string());
+            words.extend(after.iter().map(|domu| format!("--after={domu}")));
+        }
+        if let Work::Part { part, on } = &self.work {
+            match part {
+                Part::Prepare => words.push("--only-prepare".to_string()),
+                Part::Share(domus) => {
+                    words.extend(domus.iter().map(|domu| format!("--share={domu}")))
+                }
+                Part::Declare => words.push("--only-declare".to_string()),
+            }
+            words.extend(on.iter().map(|host| format!("--on={host}")));
+        }
+        for (flag, is_set) in [
+            ("--yes", self.is_confirmed),
+            ("--accept-old-data", self.accepts_old_data),
+            ("--unattended", self.is_unattended()),
+            ("--dry-run", self.is_dry_run),
+            ("--verbose", self.verbosity.verbose),
+            ("--quiet", self.verbosity.quiet),
+            ("--results", self.reader == Reader::Parent),
+        ] {
+            if is_set {
+                words.push(flag.to_string());
+            }
+        }
+        words
+    }
+}
+
+fn usage(text: Message) -> Failure {
+    Failure::new(Exit::Usage, text)
+}
+
+fn check_reason(args: &FailoverArgs) -> CommandResult<()> {
+    match args.reason.trim() {
+        "" if args.power_off => Ok(()),
+        "" => Err(usage(msg!(
+            "--reason: say in a few words how you know that its host is dead"
+        ))),
+        REASON_PLACEHOLDER => Err(usage(msg!(
+            "--reason: instead of '...', say how you know that its host is off"
+        ))),
+        reason => match common::reason(reason) {
+            Ok(_) => Ok(()),
+            Err(BadValue(why)) => Err(usage(msg!("--reason: {}", why))),
+        },
+    }
+}
+
+fn work_of(args: &FailoverArgs) -> CommandResult<Work> {
+    match (&args.which, &args.host) {
+        (DomuArgument::All, Some(_)) => Ok(work_for_host(args)),
+        _ if args.not_dead => Err(usage(msg!("--not-dead goes with: ALL --host HOST"))),
+        (DomuArgument::All, None) => Err(usage(msg!("which host is dead? Add: --host HOST"))),
+        (_, Some(host)) => {
+            Err(usage(msg!("--host goes with ALL")).with_advice(Advice::failover_all_if_dead(host)))
+        }
+        _ if !args.except.is_empty() => Err(usage(msg!("--except goes with ALL"))),
+        _ if args.fleet => Err(usage(msg!("--fleet goes with ALL"))),
+        _ if args.power_off => Err(usage(msg!("--power-off goes with ALL"))),
+        (DomuArgument::Domu(domu), None) if args.only_up_to_date => Ok(Work::DomuOfAll {
+            domu: domu.clone(),
+            after: args.after.clone(),
+        }),
+        (DomuArgument::Domu(domu), None) => Ok(Work::Domu(domu.clone())),
+    }
+}
+
+fn work_for_host(args: &FailoverArgs) -> Work {
+    let as_part = |part| Work::Part {
+        part,
+        on: args.part.on.clone(),
+    };
+    if args.not_dead {
+        Work::TakeBack
+    } else if args.part.only_prepare {
+        as_part(Part::Prepare)
+    } else if args.part.only_declare {
+        as_part(Part::Declare)
+    } else if !args.part.share.is_empty() {
+        as_part(Part::Share(args.part.share.clone()))
+    } else if args.fleet {
+        Work::AllInFleet
+    } else {
+        Work::AllHere
+    }
+}
