@@ -24,19 +24,19 @@ pub(crate) type MemoryDemand = Vec<MemoryOnHost>;
 
 /// Returns for each domU an index in its own demand, or `None` if no host has enough memory.
 pub(crate) fn assign(demands: &[MemoryDemand], free: &[u64]) -> Vec<Option<usize>> {
-    let mut packing = Packing {
+    let mut search = RoomSearch {
         demands,
         free: free.to_vec(),
         choices: vec![None; demands.len()],
     };
     for domu in 0..demands.len() {
-        if !packing.place(domu, &mut vec![false; free.len()])
-            && let Some(repacked) = packing.clone().repack_with(domu)
+        if !search.place(domu, &mut vec![false; free.len()])
+            && let Some(repacked) = search.clone().repack_with(domu)
         {
-            packing = repacked;
+            search = repacked;
         }
     }
-    packing.choices
+    search.choices
 }
 
 /// Sorts those first that have the fewest hosts, and among them the largest.
@@ -47,13 +47,13 @@ pub(crate) fn hardest_first(demand: &[MemoryOnHost]) -> (usize, Reverse<Option<u
 
 /// The state of the search. A domU is an index in `demands` and in `choices`.
 #[derive(Clone)]
-struct Packing<'a> {
+struct RoomSearch<'a> {
     demands: &'a [MemoryDemand],
     free: Vec<u64>,
     choices: Vec<Option<usize>>,
 }
 
-impl Packing<'_> {
+impl RoomSearch<'_> {
     /// Takes the domU's memory from one of its hosts, if that has enough.
     fn take(&mut self, domu: usize, choice: usize) -> bool {
         let MemoryOnHost { host_index, size } = self.demands[domu][choice];
