@@ -16,7 +16,7 @@ use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::failover::job::Job;
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
-use crate::power::Outcome;
+use crate::power::SwitchResult;
 use crate::power::guard::{self, Guard};
 use crate::system::SleepEnd;
 use crate::{fleet, msg, power};
@@ -107,7 +107,7 @@ pub(super) fn run(
             0 => failure,
             _ => power::after_switching(failure, dead),
         })?;
-        if outcome != Outcome::Off {
+        if outcome != SwitchResult::Off {
             let text = msg!(
                 "No switch confirms that {} is off. No domU was started.",
                 victim.host

@@ -16,7 +16,7 @@ use crate::host::store::failed_fences;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::power::guard::{self, Guard};
-use crate::power::{self, Outcome};
+use crate::power::{self, SwitchResult};
 use crate::system::{System, To};
 use std::time::Duration;
 
@@ -158,8 +158,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let answering: Vec<&Way> = readings.iter().map(|reading| reading.way).collect();
     let trusted = TrustedWays::seen_on(&readings);
     match power::switch_off(context, &answering, trusted, &mut guard)? {
-        Outcome::Off => Ok(()),
-        Outcome::Unconfirmed(more) => {
+        SwitchResult::Off => Ok(()),
+        SwitchResult::Unconfirmed(more) => {
             reasons.extend(more);
             Err(unconfirmed(host, reasons))
         }

@@ -2,7 +2,7 @@
 //!
 //! `off` is for a host that was emptied. A dead one is switched off by `failover --power-off`.
 
-use super::Outcome;
+use super::SwitchResult;
 use super::guard::{self, Guard};
 use crate::cli::power::{PowerArgs, PowerOrder};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -105,7 +105,7 @@ fn switch_off(
         ))?;
     }
     // The host has just answered, and is asked again afterwards.
-    if super::switch_off(context, ways, TrustedWays::all(ways), &mut guard)? != Outcome::Off {
+    if super::switch_off(context, ways, TrustedWays::all(ways), &mut guard)? != SwitchResult::Off {
         return Err(failed(msg!("No switch confirms that {} is off.", host)));
     }
     let after = guard::ask_about_emptied(context, host)

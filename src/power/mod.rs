@@ -33,7 +33,7 @@ const MAX_PARALLEL_AGENTS: usize = 8;
 
 /// What has come of the orders to switch a host off.
 #[derive(PartialEq)]
-pub(crate) enum Outcome {
+pub(crate) enum SwitchResult {
     Off,
     /// With the reason of each switch that was tried.
     Unconfirmed(Vec<Message>),
@@ -81,7 +81,7 @@ pub(crate) fn switch_off<'a>(
     ways: &[&'a Way],
     mut trusted: TrustedWays<'a>,
     guard: &mut Guard<'_>,
-) -> CommandResult<Outcome> {
+) -> CommandResult<SwitchResult> {
     let system = context.system;
     let mut reasons = Vec::new();
     for (position, way) in ways.iter().enumerate() {
@@ -103,7 +103,7 @@ pub(crate) fn switch_off<'a>(
         if trusted.prove_off(&readings) {
             context.out(msg!("{} is off.", way.host));
             system.log(&format!("{} is off", way.host));
-            return Ok(Outcome::Off);
+            return Ok(SwitchResult::Off);
         }
         for ((switch, power), complaint) in readings[position].switches().zip(complaints) {
             let why = match power {
@@ -117,7 +117,7 @@ pub(crate) fn switch_off<'a>(
             reasons.push(reason);
         }
     }
-    Ok(Outcome::Unconfirmed(reasons))
+    Ok(SwitchResult::Unconfirmed(reasons))
 }
 
 /// Corrects a failure that would promise that nothing has changed.

@@ -67,7 +67,10 @@ impl PairWithBmc {
     /// Types a command on dom0-beta.
     fn expect(&self, command: &str, code: i32, words: &str) {
         let argv: Vec<&str> = command.split(' ').collect();
-        let output = self.folder.command("dom0-beta", &argv).output().unwrap();
+        let mut process = self.folder.command("dom0-beta", &argv);
+        // As under Pacemaker. An agent that inherited this would never time out.
+        process.env("PCMK_service", "pacemaker-fenced");
+        let output = process.output().unwrap();
         let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(output.status.code(), Some(code), "{command}: {said}");

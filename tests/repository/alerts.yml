@@ -66,6 +66,8 @@ tests:
         values: 0x120
       - series: xen_drbd_xen_up{instance="dom0-beta"}
         values: 0x120
+      - series: xen_drbd_cluster_ready{instance="dom0-beta"}
+        values: 0x120
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -81,6 +83,8 @@ tests:
           - labels: '{alertname="XenDrbdAutoDied"}'
             value: 1
           - labels: '{alertname="XenHostUnreadable"}'
+            value: 1
+          - labels: '{alertname="XenClusterNotReady"}'
             value: 1
     alert_rule_test:
       - alertname: XenDomuDown
