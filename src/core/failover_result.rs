@@ -4,9 +4,11 @@
 //! Each process of a failover has a result of its own, and sends it to the one that has started it.
 
 use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure, combined_exit};
 use crate::core::names::{DomuName, HostName};
 use crate::core::stored_note::StoredNote;
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -16,6 +18,9 @@ pub struct FailoverResult {
     pub(crate) domus: BTreeMap<DomuName, DomuOutcome>,
     /// What else has gone wrong, such as a host that cannot say whether a domU is down.
     pub(crate) problems: Vec<Failure>,
+    /// The "dead" hosts that have shown life during the starts. No later silence takes that back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) responders: Vec<HostName>,
     /// Something has changed even if no domU was started: a stall was ended, or a death saved.
     #[serde(skip)]
     pub(crate) has_changed: bool,
@@ -68,6 +73,18 @@ impl DomuOutcome {
     }
 }
 
+pub(crate) fn why_excepted(domu: &DomuName) -> Note {
+    let text = msg!(
+        "{} is not started: {}",
+        domu,
+        msg!("--except has left it out")
+    );
+    Note::new(
+        text,
+        [OwnCommand::failover(domu).as_fix_if(msg!("it should run"))],
+    )
+}
+
 impl FailoverResult {
     pub(crate) fn started(&mut self, domu: &DomuName, host: &HostName) {
         self.domus
@@ -100,6 +117,7 @@ impl FailoverResult {
     pub(crate) fn merge(&mut self, later: FailoverResult) {
         self.domus.extend(later.domus);
         self.problems.extend(later.problems);
+        self.responders.extend(later.responders);
     }
 
     pub(crate) fn started_domus(&self) -> Vec<DomuName> {

@@ -136,13 +136,21 @@ pub(crate) enum PeerInCluster {
     Left,
 }
 
+/// Who has found the peer silent during the failover that is running here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SilentTo {
+    Nobody,
+    Failover,
+    FailoverAndHandler,
+}
+
 /// Whether a handler in a cluster that watches hosts asks the peer over ssh. If the peer is dead,
-/// that costs a timeout for each disk. `is_probed`: a failover here has found it silent.
-pub(crate) fn is_worth_asking(cluster: ClusterView, is_primary: bool, is_probed: bool) -> bool {
+/// that costs a timeout for each disk. Without a fence, the first promotion of a failover pays it.
+pub(crate) fn is_worth_asking(cluster: ClusterView, is_primary: bool, silent_to: SilentTo) -> bool {
     match cluster {
-        ClusterView::Quorum(PeerInCluster::Down) => !is_primary && !is_probed,
+        ClusterView::Quorum(PeerInCluster::Down) => !is_primary && silent_to == SilentTo::Nobody,
         ClusterView::Quorum(PeerInCluster::Online) | ClusterView::NoCluster => true,
-        _ => is_primary || !is_probed,
+        _ => is_primary || silent_to != SilentTo::FailoverAndHandler,
     }
 }
 

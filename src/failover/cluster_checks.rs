@@ -5,11 +5,12 @@
 
 use super::tell_cluster::own_cluster;
 use crate::core::advice::{Advice, Note};
-use crate::core::cluster::status::NodeState;
+use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::FailoverPlan;
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
@@ -27,28 +28,48 @@ use std::time::Duration;
 const TIME_TO_NOTICE: Duration = Duration::from_secs(60);
 
 /// Refuses if the cluster goes on hearing one of these hosts. That is a sign of life like any other.
-pub(super) fn wait_until_lost(context: Context<'_>, dead: &[HostName]) -> CommandResult<()> {
+pub(super) fn wait_until_lost(
+    context: Context<'_>,
+    fleet: &Fleet,
+    dead: &[HostName],
+) -> CommandResult<()> {
     let system = context.system;
+    let refused = |note: Note| {
+        let text = msg!("{}.\nNo domU was started.", note.what);
+        Err(Failure::of_note(
+            Exit::Refused,
+            Note::new(text, note.advice),
+        ))
+    };
+    let Some(status) = own_cluster(system).filter(|status| status.has_quorum) else {
+        // Without a quorum this host knows too little, so the answers of all count.
+        let inventories = fleet.inventories().into_iter();
+        let mut views = inventories.filter_map(|it| it.cluster.as_ref()?.status.as_ref());
+        let heard = views.find_map(|status| heard_in(status, dead));
+        return heard
+            .or_else(|| heard_by_cluster(system, dead))
+            .map_or(Ok(()), refused);
+    };
+    let mut heard = heard_in(&status, dead);
+    if let Some(note) = &heard {
+        context.warn(msg!("Waiting up to a minute: {} ...", note.what));
+    }
     let until = system.clock() + TIME_TO_NOTICE;
-    let mut is_first_look = true;
-    while let Some(note) = heard_by_cluster(system, dead) {
-        if std::mem::take(&mut is_first_look) {
-            context.warn(msg!("Waiting up to a minute: {} ...", note.what));
-        }
+    while let Some(note) = heard {
         if system.clock() >= until || context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted
         {
-            let text = msg!("{}.\nNo changes made.", note.what);
-            return Err(Failure::of_note(
-                Exit::Refused,
-                Note::new(text, note.advice),
-            ));
+            return refused(note);
         }
+        heard = heard_by_cluster(system, dead);
     }
     Ok(())
 }
 
 pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option<Note> {
-    let status = own_cluster(system)?;
+    heard_in(&own_cluster(system)?, dead)
+}
+
+fn heard_in(status: &ClusterStatus, dead: &[HostName]) -> Option<Note> {
     let node = dead
         .iter()
         .filter_map(|host| status.node(host))

@@ -22,8 +22,6 @@ pub(crate) struct Job {
     /// The host of `--host`, and then those of `--dead`. Only for a single domU there may be none.
     pub dead: Vec<HostName>,
     pub except: Vec<DomuName>,
-    /// The domUs that the cluster has started since this death.
-    pub started_before: Vec<DomuName>,
     /// No question is asked.
     pub is_confirmed: bool,
     pub is_dry_run: bool,
@@ -108,7 +106,6 @@ impl Job {
             reason: args.reason.trim().to_string(),
             dead: unique(args.host.iter().chain(&args.dead).cloned()),
             except: args.except.clone(),
-            started_before: Vec::new(),
             is_confirmed: args.yes,
             is_dry_run: args.dry_run,
             accepts_old_data: args.accept_old_data,
@@ -130,7 +127,6 @@ impl Job {
             reason: reason.to_string(),
             dead: fenced,
             except: Vec::new(),
-            started_before: Vec::new(),
             is_confirmed: true,
             is_dry_run: false,
             accepts_old_data: false,

@@ -33,7 +33,6 @@ pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
-use crate::core::cluster::unattended::FenceRecord;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover_result::FailoverResult;
@@ -158,23 +157,16 @@ fn run_for_host(context: Context<'_>, job: &Job, result: &mut FailoverResult) ->
 /// warnings and errors go to the log.
 pub(crate) fn after_fence(
     context: Context<'_>,
-    fence: &FenceRecord,
+    dead: &HostName,
     is_for_fleet: bool,
 ) -> FailoverResult {
-    let (system, dead) = (context.system, &fence.host);
+    let system = context.system;
     let work = if is_for_fleet {
         Work::AllInFleet
     } else {
         Work::AllHere
     };
-    let job = Job {
-        started_before: fence
-            .result
-            .iter()
-            .flat_map(FailoverResult::started_domus)
-            .collect(),
-        ..Job::after_fence(work, vec![dead.clone()], "the cluster has fenced it")
-    };
+    let job = Job::after_fence(work, vec![dead.clone()], "the cluster has fenced it");
     let to_log = |to, text: &str| {
         if to == To::Err {
             text.lines()

@@ -16,6 +16,7 @@ use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::failover::job::Job;
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::power::SwitchResult;
 use crate::power::guard::{self, Guard};
 use crate::system::SleepEnd;
@@ -190,7 +191,9 @@ fn check_domus_could_start(
     fleet: &Fleet,
     host: &HostName,
 ) -> CommandResult<()> {
-    let resources = fleet.resources_only_good_on(host);
+    let notes = cluster_status::our_config(context.system)
+        .and_then(|_| cluster_status::attributes(context.system).ok());
+    let resources = fleet.resources_only_good_on(host, &notes.unwrap_or_default());
     if resources.is_empty() {
         return Ok(());
     }

@@ -3,18 +3,20 @@
 //! Before the starts it is told of `--except`, because a fence may succeed at any time. After them
 //! it is told that the hosts are off. It then tries the domUs that are still open, as after any fence.
 
-use super::job::Job;
+use super::job::{Job, Work};
 use super::report::report_problem;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, failed};
 use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::Fleet;
+use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::host::act::cluster_notes;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
+use crate::host::store::fences;
 use crate::msg;
 use crate::system::System;
 
@@ -30,39 +32,69 @@ pub(super) fn keep_excepted_off(
     job: &Job,
     fleet: &Fleet,
 ) -> CommandResult<()> {
-    let mut down = job.except.clone();
-    down.retain(|domu| fleet.domu(domu).current_host().is_none());
-    if down.is_empty() {
+    if job.except.is_empty() {
         return Ok(());
     }
-    add_excepted(system, job, fleet, &down)
+    add_excepted(system, job, fleet)
         .map_err(|why| failed(msg!("Cannot tell the cluster of --except: {}", why)))
 }
 
-fn add_excepted(
-    system: &dyn System,
-    job: &Job,
-    fleet: &Fleet,
-    domus: &[DomuName],
-) -> Result<(), Message> {
+fn add_excepted(system: &dyn System, job: &Job, fleet: &Fleet) -> Result<(), Message> {
     let Some(status) = own_cluster(system) else {
+        // With `--fleet`, another host tells it.
+        let runs_elsewhere = job.dead.iter().any(|host| fleet.cluster_would_fence(host));
+        if fences::is_watching(system) || (job.work == Work::AllHere && runs_elsewhere) {
+            return Err(msg!("Pacemaker does not answer"));
+        }
         return Ok(());
     };
     let attributes = cluster_status::attributes(system)?;
-    let mut members = fleet.inventories();
-    members.retain(|inventory| status.node(&inventory.host).is_some());
     for node in job.dead.iter().filter_map(|host| status.node(host)) {
-        let earlier = attributes.excepted_domus(&node.name);
-        cluster_notes::set_excepted(system, &node.name, &unique([&earlier, domus].concat()))?;
-        // An older host would not read that. It can only be told to start nothing at all.
-        if !members
-            .iter()
-            .all(|member| member.release().supports(Ability::FailoverResults))
-        {
+        let mut domus = job.except.clone();
+        domus.retain(|domu| needs_a_failover(&fleet.domu(domu), &node.name));
+        if domus.is_empty() {
+            continue;
+        }
+        domus.extend(attributes.excepted_domus(&node.name));
+        cluster_notes::set_excepted(system, &node.name, &unique(domus))?;
+        if older_coordinator(&status, fleet).is_some() {
             cluster_notes::note_failed_over(system, &fleet.here.host, &node.name)?;
         }
     }
     Ok(())
+}
+
+/// Only a failover ends an exception, so a domU that can start without one must get none.
+fn needs_a_failover(domu: &Domu<'_>, dead: &HostName) -> bool {
+    let links: Vec<_> = domu.hosts.iter().flat_map(DomuOnHost::links).collect();
+    let may_have_disk_there = links.is_empty()
+        || links
+            .iter()
+            .any(|link| link.may_lead_to(dead) && !link.is_diskless);
+    may_have_disk_there
+        && domu.current_host().is_none()
+        && !domu.is_kept_off()
+        && !domu.has_gone_on_without(dead)
+}
+
+/// Such a host knows nothing of `--except`. It can only be told to start nothing at all.
+fn older_coordinator<'a>(status: &ClusterStatus, fleet: &'a Fleet) -> Option<&'a HostName> {
+    // The dead host may still be the coordinator, so this is the first of those that answer.
+    let watching = fleet
+        .inventories()
+        .into_iter()
+        .filter(|it| status.node(&it.host).is_some_and(|node| node.is_watching));
+    let first = watching.min_by_key(|it| &it.host)?;
+    (!first.release().supports(Ability::FailoverResults)).then_some(&first.host)
+}
+
+pub(super) fn warn_of_older_coordinator(context: Context<'_>, job: &Job, fleet: &Fleet) {
+    if !job.except.is_empty()
+        && let Some(host) =
+            own_cluster(context.system).and_then(|status| older_coordinator(&status, fleet))
+    {
+        context.err(msg!("Warning: {} has an older xen-migrate, so after --except the cluster starts no domU of {}.", host, job.host()));
+    }
 }
 
 /// For a domU that the operator has started after all. The cluster may start it after the next death.

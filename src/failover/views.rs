@@ -38,7 +38,10 @@ pub(crate) fn log_result(system: &dyn System, dead: &HostName, result: &Failover
 
 /// One line for each domU and each problem, so that none gets too long.
 pub(super) fn lines_for_parent(result: &FailoverResult) -> Vec<String> {
-    let mut pieces = Vec::new();
+    let mut pieces = vec![FailoverResult {
+        responders: result.responders.clone(),
+        ..FailoverResult::default()
+    }];
     for entry in result.domus.clone() {
         pieces.push(FailoverResult {
             domus: [entry].into(),

@@ -15,6 +15,7 @@ use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::{FenceRecord, FenceReport};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::exit::Exit;
+use crate::core::failover_result::why_excepted;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::status_file::Moment;
@@ -100,6 +101,13 @@ fn current_records(
         let attributes = cluster_status::attributes(system)?;
         for record in &mut records {
             record.is_done = attributes.find(&record.host, FAILED_OVER).is_some();
+            // `status` is to show these also after a reboot of the host that has done the failover.
+            for domu in attributes.excepted_domus(&record.host) {
+                record
+                    .result
+                    .get_or_insert_default()
+                    .left_off(&domu, &why_excepted(&domu));
+            }
         }
     }
     // A full `/run` must not keep the domUs down.
@@ -135,7 +143,7 @@ fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_c
     let now = || Moment::from(system.now());
     system.log(&format!("{} was fenced: starting its domUs", record.host));
     let result = loop {
-        let result = failover::after_fence(context, record, is_coordinator);
+        let result = failover::after_fence(context, &record.host, is_coordinator);
         // A switch can be quicker than DRBD is to notice, and the failover is refused until then.
         if result.exit() != Exit::Refused || !record.is_recent(now()) || context.should_stop() {
             break result;

@@ -11,7 +11,9 @@ use crate::cli::drbd_handler::DrbdEvent;
 use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::drbd::{Fencing, Replica, Role};
 use crate::core::exit::{CommandResult, failed};
-use crate::core::fencing::{DataState, FenceExit, FenceStep, LostPeer, is_worth_asking, next_step};
+use crate::core::fencing::{
+    DataState, FenceExit, FenceStep, LostPeer, SilentTo, is_worth_asking, next_step,
+};
 use crate::core::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
@@ -174,11 +176,16 @@ fn inspect_and_outdate_peer(
     }
     let is_primary = replica.role == Role::Primary;
     let is_up_to_date = replica.is_up_to_date();
-    let is_probed =
-        last_probes::of_running_failover(system, &peer).is_some_and(|probe| !probe.has_responded);
+    let silent_to = match last_probes::of_running_failover(system, &peer)
+        .filter(|probe| !probe.has_responded)
+    {
+        Some(probe) if probe.was_silent_to_handler => SilentTo::FailoverAndHandler,
+        Some(_) => SilentTo::Failover,
+        None => SilentTo::Nobody,
+    };
     let view_that_suffices = cluster_status::our_config(system)
         .map(|_| cluster_status::view_of_host(system, &peer))
-        .filter(|view| !is_worth_asking(*view, is_primary, is_probed));
+        .filter(|view| !is_worth_asking(*view, is_primary, silent_to));
     let (peer_data, cluster) = match view_that_suffices {
         Some(view) => (None, view),
         // Asking takes time, so the cluster is read afterwards.
@@ -233,6 +240,9 @@ fn ask_peer(
         system.log(&format!("{resource}: {why}"));
     }
     if let Err(why) = &answer {
+        if why.is_silence() && !is_primary && last_probes::is_in_use(system) {
+            last_probes::note_silence_to_handler(system, peer);
+        }
         progress.log_once(system, format!("{resource}: {}", why.reason()));
     }
     answer.ok()

@@ -9,8 +9,8 @@ use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
 use crate::core::cluster::qdevice::HEURISTIC;
-use crate::core::drbd::links::resource_connected_to;
 use crate::core::message::Message;
+use crate::core::status_file::Moment;
 use crate::host::act::cluster_notes;
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
@@ -96,11 +96,9 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         fences::set_joined(system)?;
     }
 
-    // What was left out after one death must start after the next.
+    // The end of a fence removes these too, but the host may never have been fenced.
     for node in status.nodes.iter().filter(|node| node.has_vote()) {
-        let is_back = node == own_node
-            || resource_connected_to(&drbd.replicas, &drbd.conf.resources, &node.name).is_some();
-        if is_back && !attributes.excepted_domus(&node.name).is_empty() {
+        if attributes.has_old_exceptions(&node.name, Moment::from(system.now())) {
             cluster_notes::set_excepted(system, &node.name, &[])?;
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
+use crate::core::status_file::Moment;
 use crate::msg;
 
 /// The host has old data of the resource whose name follows. DRBD records that only on the Primary
@@ -21,8 +22,12 @@ pub(crate) const UNKNOWN_RESOURCES: &str = "(unknown)";
 /// The domUs of this fenced host have been started elsewhere.
 pub(crate) const FAILED_OVER: &str = "xen-drbd-failed-over";
 
-/// The domUs that a typed failover of this host has left out with `--except`.
+/// The domUs that a typed failover of this host has left out with `--except`, after the time of
+/// that in seconds.
 pub(crate) const EXCEPTED: &str = "xen-drbd-excepted";
+
+/// In seconds.
+const TIME_TO_SWITCH_OFF: u64 = 300;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NodeAttributes(Vec<NodeAttribute>);
@@ -76,8 +81,19 @@ impl NodeAttributes {
         let names = self.find(host, EXCEPTED).map_or("", |list| &list.value);
         names
             .split(' ')
+            .skip(1)
             .filter_map(|name| name.parse().ok())
             .collect()
+    }
+
+    /// Whether domUs were excepted so long ago that no `--power-off` can still be on its way to the
+    /// switch.
+    pub(crate) fn has_old_exceptions(&self, host: &HostName, now: Moment) -> bool {
+        let first_word = self
+            .find(host, EXCEPTED)
+            .and_then(|list| list.value.split(' ').next());
+        first_word
+            .is_some_and(|since| now.0.abs_diff(since.parse().unwrap_or(0)) > TIME_TO_SWITCH_OFF)
     }
 
     /// All notes of old data, each with its resource.

@@ -30,7 +30,7 @@ pub struct FenceRecord {
     /// The failovers that this host has run, and that have left something undone.
     pub failed_attempts: u32,
     pub next_attempt: Moment,
-    /// What has come of this host's failovers. 0.5.0 has none.
+    /// What has come of this host's last failover. 0.5.0 has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<FailoverResult>,
     /// The obstacles in that result, for and from a host with 0.5.0.
@@ -83,11 +83,7 @@ impl FenceRecord {
             && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
     }
 
-    /// Takes the result of a failover. A domU that an earlier one has started stays so.
-    pub(crate) fn note_result(&mut self, mut result: FailoverResult) {
-        let mut earlier = self.result.take().unwrap_or_default().domus;
-        earlier.retain(|_, outcome| outcome.is_started());
-        result.domus.extend(earlier);
+    pub(crate) fn note_result(&mut self, result: FailoverResult) {
         self.obstacles_as_text = result
             .obstacles()
             .iter()

@@ -28,6 +28,9 @@ pub(crate) struct LastProbe {
     pub last_silent_at: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.
     pub has_responded: bool,
+    /// DRBD's handler has found it silent too.
+    #[serde(default)]
+    pub was_silent_to_handler: bool,
     /// The resources that were Primary here before the `failover ALL`. If another Primary becomes
     /// StandAlone towards the host, `failover/silence.rs` takes that for a sign of life. These
     /// prove nothing, because a migration or the operator may have disconnected them.

@@ -88,14 +88,15 @@ impl Fleet {
         counts: fn(&DomuOutcome) -> bool,
     ) -> Vec<Advice> {
         let mut outcomes: BTreeMap<&DomuName, (&HostName, &DomuOutcome)> = BTreeMap::new();
-        // A start ends all refusals, and a host that has tried knows more than one that has not.
-        let weight = |outcome: &DomuOutcome| (outcome.is_started(), outcome.host().is_some());
+        // A host that has tried knows more than one that has not.
+        let was_tried = |outcome: &DomuOutcome| outcome.host().is_some();
         for (host, record) in records {
             for (domu, outcome) in record.result.iter().flat_map(|result| &result.domus) {
                 if counts(outcome)
+                    && !outcome.is_started()
                     && outcomes
                         .get(domu)
-                        .is_none_or(|(_, known)| weight(outcome) > weight(known))
+                        .is_none_or(|(_, known)| was_tried(outcome) && !was_tried(known))
                 {
                     outcomes.insert(domu, (outcome.host().unwrap_or(host), outcome));
                 }
@@ -113,7 +114,13 @@ impl Fleet {
                 if let Some(tried_on) = outcome.host() {
                     note.what = msg!("{}: {}", tried_on, note.what);
                 }
-                paragraphs.push(as_lines(note, host));
+                // The coordinator's advice is for a host that has the disks.
+                let with_disks = domu
+                    .on(host)
+                    .into_iter()
+                    .chain(&domu.hosts)
+                    .find(|there| there.can_start());
+                paragraphs.push(as_lines(note, with_disks.map_or(host, |there| there.host)));
             }
         }
         unique(paragraphs).concat()

@@ -1,5 +1,6 @@
 //! Whether a host may be switched off: one that was emptied, or one that is said to be dead.
 
+use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::drbd::Replica;
 use std::collections::BTreeMap;
 
@@ -146,7 +147,11 @@ impl Fleet {
 
     /// The resources that the host may be using, and of which no survivor has an UpToDate disk.
     /// Their domUs would go down with it, and not start again.
-    pub(crate) fn resources_only_good_on(&self, host: &HostName) -> Vec<&ResourceName> {
+    pub(crate) fn resources_only_good_on(
+        &self,
+        host: &HostName,
+        notes: &NodeAttributes,
+    ) -> Vec<&ResourceName> {
         let mut has_good_disk = BTreeMap::new();
         for inventory in self.inventories() {
             for configured in inventory
@@ -156,7 +161,10 @@ impl Fleet {
             {
                 let is_good = inventory
                     .replica(&configured.resource)
-                    .is_some_and(Replica::is_up_to_date);
+                    .is_some_and(Replica::is_up_to_date)
+                    && notes
+                        .why_old(&inventory.host, &configured.resource)
+                        .is_none();
                 *has_good_disk.entry(&configured.resource).or_default() |= is_good;
             }
         }

@@ -68,21 +68,14 @@ pub(super) fn run(
         fleet,
     };
     if !to_declare.is_empty() {
-        declaration::prepare(context, job, fleet, &selection.declaration.hosts, result)?;
+        declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
         runner.prepare_others(&selection.declaration.hosts, result);
     }
     let starts = start_planned(&runner, plan);
 
-    // A start may have failed because a dead host is back, so it is probed again then.
-    let mut declaring = consented.clone();
-    if !starts.result.is_complete() {
-        declaring.silent.retain(|host| !has_host(&job.dead, host));
-    }
-    let declarer = PartRunner {
-        job: &declaring,
-        ..runner
-    };
-    let is_declared = job.is_dry_run || declarer.declare_on(&to_declare, result);
+    let has_responder = report::report_responders(context, &starts.result.responders, result);
+    let lacks_declaration =
+        !job.is_dry_run && !has_responder && !runner.declare_on(&to_declare, result);
 
     output::report_parts_left_to_operator(
         &runner,
@@ -95,7 +88,7 @@ pub(super) fn run(
     // What a host has found in trying says more than the plan.
     result.merge(starts.result);
     overlooked::report_cut_off_survivors(context, job, fleet, result);
-    if !is_declared {
+    if lacks_declaration {
         output::report_not_declared(context, job, result);
     }
     if job.is_dry_run {
@@ -189,7 +182,7 @@ fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
     loop {
         let mut commanded = starts.last_plan.starts.clone();
         commanded.retain(|(_, host)| runner.can_command(host));
-        if commanded.is_empty() || context.should_stop() {
+        if commanded.is_empty() || !starts.result.responders.is_empty() || context.should_stop() {
             return starts;
         }
         tried.extend(commanded);

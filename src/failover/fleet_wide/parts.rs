@@ -75,7 +75,8 @@ pub(in crate::failover) fn run_part(
     )?;
     let selection = select::find_orphans(context, job, fleet);
     if *part == Part::Prepare {
-        return declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
+        declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
+        return Ok(());
     }
     declaration::declare_and_repair(context, job, fleet, &selection.declaration, result);
     crate::failover::warn_of_maintenance(context);

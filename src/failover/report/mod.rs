@@ -24,7 +24,7 @@ use crate::core::failover::{
     Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
-use crate::core::failover_result::FailoverResult;
+use crate::core::failover_result::{FailoverResult, why_excepted};
 use crate::core::fleet::{Fleet, Orphan, Orphans};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
@@ -87,6 +87,22 @@ pub(super) fn report_problem(
         .push(Failure::of_note(Exit::PartlyFailed, note));
 }
 
+/// Reports the hosts that have shown life during the starts, and returns whether there is one.
+pub(super) fn report_responders(
+    context: Context<'_>,
+    responders: &[HostName],
+    result: &mut FailoverResult,
+) -> bool {
+    for host in unique(responders) {
+        report_problem(
+            context,
+            msg!("{} has responded, so it does not count as dead.", host),
+            result,
+        );
+    }
+    !responders.is_empty()
+}
+
 /// Reports the domUs that will not be started, and prints the warnings that come before any question.
 pub(super) fn report_findings(
     context: Context<'_>,
@@ -100,13 +116,9 @@ pub(super) fn report_findings(
         result.not_tried(domu, msg!("{} has not been started yet.", domu).into());
     }
     for domu in &selection.excepted {
-        let text = msg!(
-            "{} is not started: {}",
-            domu,
-            msg!("--except has left it out")
-        );
-        let by_name = failover_advice_if(job, domu, msg!("it should run"));
-        result.left_off(domu, &Note::new(text, [by_name]));
+        let why = why_excepted(domu);
+        context.out(why.what.clone());
+        result.left_off(domu, &why);
     }
     for domu in &selection.down_again {
         let why = msg!("it has run since the death of {}", job.host());
@@ -123,6 +135,16 @@ pub(super) fn report_findings(
     let doubts = witness_doubts(fleet, all_dead).into_iter();
     for doubt in unique(doubts.map(|(_, doubt)| doubt)) {
         context.warn(doubt);
+    }
+    let stalled = unique(
+        selection
+            .declaration
+            .hosts
+            .iter()
+            .flat_map(|host| fleet.domus_stalled_by(host)),
+    );
+    if !stalled.is_empty() {
+        context.out(msg!("Stalled, and will go on: {}", join(stalled, ", ")));
     }
     overlooked::report_overlooked_domus(context, job, fleet, &selection.domus, result);
     for domu in &selection.without_config {

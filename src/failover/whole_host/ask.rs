@@ -70,8 +70,9 @@ pub(in crate::failover) fn survey(
         fleet::ask(context.system, here, &request, &job.dead)
     };
     check_are_down(&fleet, &job.dead)?;
-    if job.voucher == Voucher::Person && !is_part {
-        cluster_checks::wait_until_lost(context, &job.dead)?;
+    let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
+    if job.voucher != Voucher::Cluster && !is_part && !is_still_on {
+        cluster_checks::wait_until_lost(context, &fleet, &job.dead)?;
     }
     job.denied_by = fleet.hosts_that_deny_the_key();
     Ok((job, fleet))

@@ -12,6 +12,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, join};
 use crate::failover::declare::save_declaration;
 use crate::failover::job::Job;
+use crate::failover::report;
 use crate::failover::running::named_and_running_domus;
 use crate::failover::{cluster_checks, note_end_of_cleanup, stalls, tell_cluster};
 use crate::fleet::own_inventory;
@@ -29,14 +30,18 @@ pub(crate) fn prepare(
     fleet: &Fleet,
     dead: &[HostName],
     result: &mut FailoverResult,
-) -> CommandResult<()> {
+) {
     if job.is_dry_run || job.is_unattended() {
-        return Ok(());
+        return;
     }
     if fleet.here.has_stall_by(dead) {
         stalls::end(context, &fleet.here.host, dead, result);
     }
-    tell_cluster::keep_excepted_off(context.system, job, fleet)
+    // The other domUs must start all the same. This is tried again with the declaration.
+    if let Err(failure) = tell_cluster::keep_excepted_off(context.system, job, fleet) {
+        context.err(failure.text());
+    }
+    tell_cluster::warn_of_older_coordinator(context, job, fleet);
 }
 
 pub(super) fn declare_after_starts(
@@ -46,7 +51,7 @@ pub(super) fn declare_after_starts(
     declaration: &Declaration,
     result: &mut FailoverResult,
 ) {
-    if job.is_dry_run {
+    if job.is_dry_run || report::report_responders(context, &result.responders.clone(), result) {
         return;
     }
     // A start may have been refused because a host has answered. Then none is declared dead.

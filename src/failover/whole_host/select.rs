@@ -86,7 +86,7 @@ pub(crate) fn find_orphans<'a>(
     {
         if job.is_unattended()
             && !orphans.counts_as_stopped_on_purpose(&domu.name)
-            && has_run_since(job, domu)
+            && domu.has_gone_on_without(job.host())
         {
             down_again.push(domu.name.clone());
         } else {
@@ -111,10 +111,6 @@ pub(crate) fn find_orphans<'a>(
         down_again,
         declaration,
     }
-}
-
-fn has_run_since(job: &Job, domu: &Domu<'_>) -> bool {
-    job.started_before.contains(&domu.name) || domu.has_gone_on_without(job.host())
 }
 
 /// drbd.conf does not name the peer of a `floating` resource. If that is lost, it may be a dead host.

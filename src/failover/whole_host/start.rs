@@ -48,7 +48,7 @@ pub(super) fn start_selected(
     }
 
     print_risks_and_confirm(context, job, selection, &choice)?;
-    prepare(context, job, fleet, &declaration.hosts, result)?;
+    prepare(context, job, fleet, &declaration.hosts, result);
     // The processes ask no question, so they get the operator's consent as an option.
     let consented = Job {
         accepts_old_data: !choice.uncertain_chosen.is_empty(),

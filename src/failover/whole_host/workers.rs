@@ -14,6 +14,7 @@ use crate::failover::queue;
 use crate::failover::silence::SharedProbes;
 use crate::failover::views;
 use crate::host::context::Context;
+use crate::host::store::last_probes;
 use crate::msg;
 use crate::system::{To, WorkerEvent};
 use std::slice;
@@ -95,6 +96,13 @@ pub(crate) fn run_failovers(
             None
         }
     });
+    for host in &job.dead {
+        if last_probes::of_running_failover(context.system, host)
+            .is_some_and(|probe| probe.has_responded)
+        {
+            result.responders.push(host.clone());
+        }
+    }
     if let Some(probes) = probes {
         probes.end();
     }

@@ -57,7 +57,10 @@ pub(crate) fn set_excepted(
 ) -> Result<(), Message> {
     match domus {
         [] => remove_attribute(system, node, EXCEPTED),
-        _ => set_attribute(system, node, EXCEPTED, &join(domus, " ")),
+        _ => {
+            let value = format!("{} {}", Moment::from(system.now()).0, join(domus, " "));
+            set_attribute(system, node, EXCEPTED, &value)
+        }
     }
 }
 
@@ -73,8 +76,9 @@ fn author_and_time(system: &dyn System, us: &HostName) -> String {
 /// Makes the cluster forget the fence, because its host may run domUs again.
 pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
     system.log(&format!("{node} may be up, so its fence no longer counts"));
-    // If this stayed, the next fence would pass for done.
+    // If these stayed, they would hold for the next fence.
     remove_attribute(system, node, FAILED_OVER)?;
+    remove_attribute(system, node, EXCEPTED)?;
     let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];
     run_tool(system, "stonith_admin", &history).map(drop)
 }

@@ -50,6 +50,7 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[
                 host: host.clone(),
                 last_silent_at: None,
                 has_responded: false,
+                was_silent_to_handler: false,
                 already_primary_resources: already_primary.to_vec(),
             });
         }
@@ -82,6 +83,14 @@ pub(crate) fn note_response(system: &dyn System, host: &HostName) {
     update(system, |probes| {
         for probe in probes.iter_mut().filter(|probe| probe.host.same_host(host)) {
             probe.has_responded = true;
+        }
+    });
+}
+
+pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
+    update(system, |probes| {
+        for probe in probes.iter_mut().filter(|probe| probe.host.same_host(host)) {
+            probe.was_silent_to_handler = true;
         }
     });
 }
