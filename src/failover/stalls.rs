@@ -1,6 +1,8 @@
 //! Lets the domUs on this host go on whose writes wait for the dead hosts.
 
+use super::job::Job;
 use super::report::report_problem;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::failover_result::FailoverResult;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::host::act::stalls;
@@ -14,14 +16,16 @@ use std::time::Duration;
 /// How long DRBD's handler may take to answer once its peer is fenced.
 const HANDLER_TIME: Duration = Duration::from_secs(30);
 
-/// `vouched_for` are the hosts that are dead even if the cluster has not fenced them.
+/// Ends the stalls that wait only for fenced hosts, or for `dead` ones that somebody vouches for.
 pub(super) fn end(
     context: Context<'_>,
+    job: &Job,
     us: &HostName,
-    vouched_for: &[HostName],
+    dead: &[HostName],
     result: &mut FailoverResult,
 ) {
     let system = context.system;
+    let vouched_for = if job.is_unattended() { &[] } else { dead };
     let status = cluster_status::status(system);
     // A cluster that runs the domUs itself has its own rules for absent hosts.
     if status.as_ref().is_some_and(|status| !status.watches_hosts) {
@@ -46,10 +50,19 @@ pub(super) fn end(
 
     let mut resumed: Vec<&ResourceName> = Vec::new();
     for stall in stalls::find(&drbd) {
-        if !stall.waits_only_for_dead(&status, vouched_for) {
+        let ended = if stall.waits_only_for_dead(&status, vouched_for) {
+            stall.end(system, us, &status)
+        } else if stall
+            .lost_links
+            .iter()
+            .any(|link| dead.iter().any(|host| link.leads_to(host)))
+        {
+            let lost = join(stall.lost_links.iter().map(DrbdLink::display_name), ", ");
+            Err(msg!("not all of these count as dead: {}", lost))
+        } else {
             continue;
-        }
-        match stall.end(system, us, &status) {
+        };
+        match ended {
             Ok(()) => resumed.push(stall.resource),
             Err(why) => {
                 let text = msg!(

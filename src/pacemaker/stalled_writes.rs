@@ -5,12 +5,15 @@
 
 use super::handler;
 use crate::core::cluster::status::ClusterStatus;
+use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::message::Message;
 use crate::core::names::HostName;
+use crate::core::names::unique;
 use crate::host::act::stalls::{self, Stall};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::peers;
 use crate::system::System;
 
 /// The stalls for which no handler is at work.
@@ -34,9 +37,23 @@ pub(super) fn resume_after_fences(system: &dyn System, us: &HostName, status: &C
 /// Decides on the other stalls as the handler would, which can take half a minute for each.
 pub(super) fn decide_again(context: Context<'_>, us: &HostName) -> Result<(), Message> {
     let system = context.system;
-    for stall in abandoned(system, &drbd_state(system, us)) {
-        let may_go_on_without =
-            |peer: &HostName| handler::lets_writes_go_on(context, stall.resource, peer);
+    let drbd = drbd_state(system, us);
+    let stalls = abandoned(system, &drbd);
+    // A silent peer whose fence is open would cost a timeout for each disk, and hold up what has to
+    // follow that fence.
+    let links = stalls.iter().flat_map(|stall| &stall.lost_links);
+    let mut hopeless = unique(links.filter_map(|link| link.host()));
+    hopeless.retain(|peer| {
+        let view = cluster_status::view_of_host(system, peer);
+        matches!(
+            view,
+            ClusterView::Unknown | ClusterView::Quorum(PeerInCluster::AwaitsFence)
+        ) && peers::ping(system, us, peer).is_err()
+    });
+    for stall in &stalls {
+        let may_go_on_without = |peer: &HostName| {
+            !hopeless.contains(&peer) && handler::lets_writes_go_on(context, stall.resource, peer)
+        };
         if stall
             .lost_links
             .iter()

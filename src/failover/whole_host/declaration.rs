@@ -35,7 +35,10 @@ pub(crate) fn prepare(
         return;
     }
     if fleet.here.has_stall_by(dead) {
-        stalls::end(context, &fleet.here.host, dead, result);
+        // What stays stalled is tried again with the declaration, which then counts it.
+        let mut first_try = FailoverResult::default();
+        stalls::end(context, job, &fleet.here.host, dead, &mut first_try);
+        result.has_changed |= first_try.has_changed;
     }
     // The other domUs must start all the same. This is tried again with the declaration.
     if let Err(failure) = tell_cluster::keep_excepted_off(context.system, job, fleet) {
@@ -148,8 +151,7 @@ pub(crate) fn declare_and_repair(
     }
     // A stalled disk has not got ahead of the dead host, so the declaration would leave it out.
     if fleet.here.has_stall_by(dead) {
-        let vouched_for = if job.is_unattended() { &[] } else { dead };
-        stalls::end(context, us, vouched_for, result);
+        stalls::end(context, job, us, dead, result);
     }
     note_end_of_cleanup(result, us, save_and_repair(context, job, us, declaration));
     // After the failover of one domU, the cluster must not start all others.

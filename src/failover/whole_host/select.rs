@@ -22,7 +22,7 @@ pub(crate) struct OrphanSelection<'a> {
     pub orphans: Orphans,
     /// The orphans that Pacemaker starts.
     pub pacemaker_orphans: Orphans,
-    /// At least one of `domus` is not Pacemaker's. Only such a domU needs the declaration.
+    /// At least one domU is not Pacemaker's. Only such a domU needs the declaration.
     pub has_non_pacemaker_domus: bool,
     /// The domUs of `--except` that are orphans, or may be.
     pub excepted: Vec<DomuName>,
@@ -63,13 +63,15 @@ pub(crate) fn find_orphans<'a>(
     let managed_by_pacemaker = ExternallyManagedDomus::of_running_pacemaker(context.system);
 
     let mut domus = fleet.domus();
+    let has_non_pacemaker_domus = domus
+        .iter()
+        .any(|domu| !managed_by_pacemaker.contains(&domu.name));
     domus.retain(|domu| !job.except.contains(&domu.name));
     let (pacemaker_domus, other_domus): (Vec<_>, Vec<_>) = domus
         .iter()
         .partition(|domu| managed_by_pacemaker.contains(&domu.name));
     let pacemaker_orphans = Orphans::of(pacemaker_domus, all_dead);
     let orphans = Orphans::of(other_domus.iter().copied(), all_dead);
-    let has_non_pacemaker_domus = !other_domus.is_empty();
 
     let hosts = hosts_to_declare(context, fleet, all_dead);
     let declaration = Declaration {
