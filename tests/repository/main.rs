@@ -6,4 +6,5 @@ mod architecture;
 mod docs;
 mod french;
 mod package;
+mod recipes;
 mod scenarios;
