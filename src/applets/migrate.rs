@@ -10,7 +10,7 @@
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
 use crate::core::exit::CommandResult;
-use crate::core::names::{HostName, has_host};
+use crate::core::names::HostName;
 use crate::core::settings::SettingsFile;
 use crate::core::similar::most_similar;
 use crate::host::context::Context;
@@ -113,11 +113,11 @@ fn is_meant_as_host(
         drbd.peer_names().any(|name| name == word.as_str())
     };
     let remembered = remembered_fleet::read(context.system);
-    let is_in_fleet_of = |us: &HostName| has_host(&remembered.other_hosts(us), word);
+    let in_fleet = us.as_ref().map(|us| remembered.other_hosts(us));
+    known_hosts.extend(in_fleet.iter().flatten());
     let is_mistyped_host = most_similar(word.as_str(), &known_hosts).is_some()
         && remembered.host_with(word.as_str()).is_none();
     known_hosts.iter().any(|known| known.same_host(word))
-        || us.as_ref().is_some_and(is_in_fleet_of)
         || is_mistyped_host
         || us.as_ref().is_some_and(is_drbd_peer_of)
 }

@@ -6,6 +6,7 @@
 
 mod arguments;
 pub(crate) mod completion;
+mod every_host;
 pub(crate) mod history;
 pub(crate) mod init;
 mod install;

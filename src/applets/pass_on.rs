@@ -1,33 +1,36 @@
 //! Passes a command for named domUs to the hosts on which it works, if that is not this one.
 //!
 //! [`GuestVerb`] decides where each domU's part belongs. A host that does not accept commands from
-//! here gets none: the command then runs here, and its refusal says where to type it.
+//! here gets none: the command then runs here, and its refusal says where to type it. No part runs
+//! before all names were found.
 
 use std::cell::LazyCell;
 
 use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 
 use crate::applets::{migrate, xen_migrate};
+use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::exit::combined_exit;
 use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::fleet::Fleet;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::placement::is_own_entry;
-use crate::core::right_host::{GuestVerb, LocalTraces};
+use crate::core::right_host::{CommandPlace, GuestVerb, LocalTraces};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inspect};
 use crate::host::placement;
 use crate::host::store::{history, migrate_tab, status_file};
+use crate::migration::json;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::System;
 
 /// The part of a command that one host carries out.
 struct HostPart {
-    /// `None`: this host.
-    host: Option<HostName>,
+    place: CommandPlace,
     domus: Vec<DomuName>,
 }
 
@@ -42,13 +45,32 @@ struct NamedDomus {
 pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) -> Option<i32> {
     let guest_verb = verb.guest_verb().filter(|_| context.requester.is_none())?;
     let named = named_domus(context, verb)?;
-    let (us, parts) = split_by_host(context, guest_verb, &named)?;
-    if parts.iter().all(|part| part.host.is_none()) {
+    let foreign = domus_of_other_hosts(context, guest_verb, &named)?;
+    if foreign.is_empty() {
+        return None;
+    }
+    let fleet = fleet::ask_all(context, &foreign).ok()?;
+    if let Some(unknown) = fleet::first_unknown_domu(&fleet, &foreign) {
+        // The other commands check all their names first, and then know more to say.
+        let is_refused_here = !guest_verb.keeps_order() && foreign.len() == 1;
+        if named.domus.len() == 1 || is_refused_here || guest_verb == GuestVerb::Status {
+            return None;
+        }
+        return Some(
+            end_here(context, verb, &|context| {
+                let host_state = inspect::host_state(context.system, context.toolstack)?;
+                Err(fleet::domu_not_found(context, &host_state, unknown))
+            })
+            .code(),
+        );
+    }
+    let parts = split_by_place(&fleet, guest_verb, &named, &foreign);
+    if parts.iter().all(|part| part.place == CommandPlace::Here) {
         return None;
     }
     // The JSON of a command is one document, or has one end.
     if named.is_json && parts.len() > 1 {
-        if parts.iter().any(|part| part.host.is_none()) {
+        if parts.iter().any(|part| part.place == CommandPlace::Here) {
             return None;
         }
         context.err(msg!("--json takes the domUs of one host at a time."));
@@ -57,32 +79,83 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
 
     let mut command = verb_and_options(argv)?;
     command.extend(named.to.iter().map(|to| format!("--to={to}")));
-    let is_quiet = command.iter().any(|word| word == "--quiet");
     let mut exits = Vec::new();
-    for HostPart { host, domus } in parts {
-        if context.should_stop() {
-            context.err(msg!("{}: cancelled", join(&domus, ", ")));
-            exits.push(Exit::Failed);
-            continue;
-        }
-        if !is_quiet {
-            context.err(msg!("On {}:", host.as_ref().unwrap_or(&us)));
-        }
-        let mut words = command.clone();
-        words.extend(domus.iter().map(DomuName::to_string));
-        let result = match &host {
-            Some(host) => fleet::pass_command(context, &us, host, words),
-            None => run_here(context, &words),
-        };
-        exits.push(result.unwrap_or_else(|failure| {
-            context.err(failure.text());
-            failure.exit
-        }));
+    for part in &parts {
+        exits.push(run_part(context, verb, &fleet.here.host, &command, part));
+    }
+    // `status` has no code for a partial result.
+    if guest_verb == GuestVerb::Status {
+        exits.retain(|exit| *exit != Exit::Done);
     }
     Some(combined_exit(&exits).code())
 }
 
-fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {
+/// Runs `command`, which has the verb and its options, for the domUs of one part.
+fn run_part(
+    context: Context<'_>,
+    verb: &XenMigrateVerb,
+    us: &HostName,
+    command: &[String],
+    part: &HostPart,
+) -> Exit {
+    if context.should_stop() {
+        context.err(msg!("{}: cancelled", join(&part.domus, ", ")));
+        return Exit::Failed;
+    }
+    let is_quiet = command.iter().any(|word| word == "--quiet");
+    let host = match &part.place {
+        CommandPlace::Here => us,
+        CommandPlace::On(host) => host,
+        CommandPlace::AlreadyRunningOn(host) => {
+            return end_here(context, verb, &|context| {
+                if !is_quiet {
+                    for domu in &part.domus {
+                        context.out(msg!("{} is already running on {}.", domu, host));
+                    }
+                }
+                Ok(Exit::Done)
+            });
+        }
+    };
+    if !is_quiet {
+        context.err(msg!("On {}:", host));
+    }
+    let mut words = command.to_vec();
+    words.extend(part.domus.iter().map(DomuName::to_string));
+    let result = if part.place == CommandPlace::Here {
+        run_here(context, &words)
+    } else {
+        fleet::pass_command(context, us, host, words)
+    };
+    exit_of(context, result)
+}
+
+/// Ends a command that no host has to run with the output of `report`, as events if it wants those.
+fn end_here(
+    context: Context<'_>,
+    verb: &XenMigrateVerb,
+    report: &dyn Fn(Context<'_>) -> CommandResult,
+) -> Exit {
+    let result = match verb {
+        XenMigrateVerb::Migrate(args) if args.which.json => {
+            let args = migrate::with_last_word_as_target(context, args);
+            json::run(context, &args.which, report)
+        }
+        XenMigrateVerb::Reverse(args) if args.which.json => json::run(context, &args.which, report),
+        _ => report(context),
+    };
+    exit_of(context, result)
+}
+
+/// The exit code of one part of a command. A failure is printed.
+pub(super) fn exit_of(context: Context<'_>, result: CommandResult) -> Exit {
+    result.unwrap_or_else(|failure| {
+        context.err(failure.text());
+        failure.exit
+    })
+}
+
+pub(super) fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {
     let argv = [&["xen-migrate".to_string()], words].concat();
     let cli = XenMigrateCli::try_parse_from(argv).map_err(failed)?;
     xen_migrate::run(context, &cli.verb).map(Exit::from_code)
@@ -99,10 +172,12 @@ fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus
             (args.which.selected_domus([]), args.which.json)
         }
         XenMigrateVerb::Reverse(args) => (args.which.selected_domus([]), args.which.json),
-        XenMigrateVerb::Check(args) => {
-            let domus: Option<_> = args.domus.iter().map(|word| word.parse().ok()).collect();
-            (domus?, args.json)
-        }
+        XenMigrateVerb::Check(args) => (parse_all(&args.domus)?, args.json),
+        XenMigrateVerb::Status(args) => (parse_all(&args.domus)?, args.json),
+        XenMigrateVerb::Recover {
+            domu: Some(DomuArgument::Domu(domu)),
+            ..
+        } => (vec![domu.clone()], false),
         XenMigrateVerb::History(args) => (Vec::from_iter(args.domu.clone()), args.json),
         _ => return None,
     };
@@ -113,43 +188,42 @@ fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus
     })
 }
 
-/// The name of this host, and the parts of the command in the order in which they are to run.
-fn split_by_host(
-    context: Context<'_>,
+fn parse_all(words: &[String]) -> Option<Vec<DomuName>> {
+    words.iter().map(|word| word.parse().ok()).collect()
+}
+
+/// The parts of the command, in the order in which they are to run.
+fn split_by_place(
+    fleet: &Fleet,
     verb: GuestVerb,
     named: &NamedDomus,
-) -> Option<(HostName, Vec<HostPart>)> {
-    let foreign = domus_of_other_hosts(context, verb, named)?;
-    if foreign.is_empty() {
-        return None;
-    }
-    let fleet = fleet::ask_all(context, &foreign).ok()?;
+    foreign: &[DomuName],
+) -> Vec<HostPart> {
     let mut parts: Vec<HostPart> = Vec::new();
     for name in &named.domus {
-        let domu = fleet.domu(name);
-        let host = verb
-            .right_host(&domu, named.to.as_ref())
-            .filter(|host| foreign.contains(name) && fleet.accepts_commands(host))
-            .map(|host| fleet.contact_name_of(host).clone());
+        let place = if foreign.contains(name) {
+            verb.place(fleet, &fleet.domu(name), named.to.as_ref())
+        } else {
+            CommandPlace::Here
+        };
         // `start db web` means that order. Other commands plan the domUs of one host together.
-        let keeps_order = matches!(verb, GuestVerb::Start | GuestVerb::Stop);
-        let first_open = if keeps_order {
+        let first_open = if verb.keeps_order() {
             parts.len().saturating_sub(1)
         } else {
             0
         };
         match parts[first_open..]
             .iter_mut()
-            .find(|part| part.host == host)
+            .find(|part| part.place == place)
         {
             Some(part) => part.domus.push(name.clone()),
             None => parts.push(HostPart {
-                host,
+                place,
                 domus: vec![name.clone()],
             }),
         }
     }
-    Some((fleet.here.host, parts))
+    parts
 }
 
 /// The domUs for which the command does nothing on this host. `None` if that cannot be told: the
@@ -169,6 +243,10 @@ fn domus_of_other_hosts(
     // Without a key nothing can be passed on.
     if !ssh::has_key(system, &us) {
         return None;
+    }
+    // No host sends a domU to itself.
+    if named.to.as_ref().is_some_and(|to| to.same_host(&us)) {
+        return Some(domus);
     }
     let table = migrate_tab::read(system).ok()?;
     let state_file = status_file::read(system, &us).ok()?;

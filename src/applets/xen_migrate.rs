@@ -2,7 +2,7 @@
 
 use crate::applets::history;
 use crate::applets::migrate;
-use crate::applets::{init, maintenance, migrate2, ping, setup};
+use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::XenMigrateVerb;
@@ -29,6 +29,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             lifecycle::replace_config::run(context, &args.domus)
         }
         XenMigrateVerb::Check(args) if args.sync_only => standby::send::sync_by_timer(context),
+        XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
         XenMigrateVerb::Migrate(args) => {

@@ -86,6 +86,9 @@ pub struct HistoryArgs {
     /// Only this domU
     #[arg(value_parser = domu)]
     pub domu: Option<DomuName>,
+    /// On all hosts
+    #[arg(long)]
+    pub fleet: bool,
     /// JSON output
     #[arg(long)]
     pub json: bool,

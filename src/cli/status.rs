@@ -150,6 +150,9 @@ pub struct CheckArgs {
     /// DomUs to check [default: ALL]
     #[arg(value_name = "ALL|DOMU")]
     pub domus: Vec<String>,
+    /// On all hosts
+    #[arg(long, conflicts_with_all = ["domus", "peer", "sync", "sync_only", "replace_config", "output"])]
+    pub fleet: bool,
     /// Only this host, and the domUs that may go there
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub peer: Option<HostName>,
@@ -180,12 +183,21 @@ pub struct CheckArgs {
 impl CheckArgs {
     /// Whether it checks named domUs for a person or as JSON, and replaces no config.
     pub(crate) fn is_of_named_domus(&self) -> bool {
-        let has_names = !self.domus.is_empty() && self.domus.iter().all(|word| word != "ALL");
-        has_names && !self.replace_config && self.output.is_none()
+        are_names(&self.domus) && !self.replace_config && self.output.is_none()
     }
 }
 
+fn are_names(words: &[String]) -> bool {
+    !words.is_empty() && words.iter().all(|word| word != "ALL")
+}
+
 impl StatusArgs {
+    /// Whether it shows named domUs once, as one host sees them, and not for monitoring.
+    pub(crate) fn is_of_named_domus(&self) -> bool {
+        let is_monitoring = self.notify.is_some() || self.output == Some(StatusFormat::Nagios);
+        are_names(&self.domus) && !self.asks_all_hosts() && !self.watch && !is_monitoring
+    }
+
     pub(crate) fn asks_all_hosts(&self) -> bool {
         self.fleet || self.host.is_some()
     }

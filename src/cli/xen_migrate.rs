@@ -310,13 +310,22 @@ impl XenMigrateVerb {
             XenMigrateVerb::Start(_) => GuestVerb::Start,
             XenMigrateVerb::Stop(_) => GuestVerb::Stop,
             XenMigrateVerb::Migrate(args) if is_by_name(&args.which) && !args.shutdown => {
-                GuestVerb::Migrate
+                GuestVerb::Migrate {
+                    is_cold: args.how.cold,
+                }
             }
             XenMigrateVerb::Reverse(args) if is_by_name(&args.which) && !args.evacuated => {
                 GuestVerb::Reverse
             }
             XenMigrateVerb::Check(args) if args.is_of_named_domus() => GuestVerb::Check,
-            XenMigrateVerb::History(args) if args.domu.is_some() => GuestVerb::History,
+            XenMigrateVerb::History(args) if args.domu.is_some() && !args.fleet => {
+                GuestVerb::History
+            }
+            XenMigrateVerb::Status(args) if args.is_of_named_domus() => GuestVerb::Status,
+            XenMigrateVerb::Recover {
+                domu: Some(DomuArgument::Domu(_)),
+                ..
+            } => GuestVerb::Recover,
             _ => return None,
         })
     }

@@ -52,6 +52,9 @@ pub(crate) enum Ability {
     /// Its part of a failover sends a result for each domU, ends stalls, and need not probe a fenced
     /// host again. In a cluster it heeds the `--except` of a typed failover.
     FailoverResults,
+    /// It runs these when they are passed to it: `status`, `recover` and `restart` for named domUs,
+    /// and `history` and `check` for all.
+    MorePassedCommands,
 }
 
 /// How a host sends a domU.
@@ -104,7 +107,7 @@ impl Release {
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
-            Ability::FailoverResults => Release::Current,
+            Ability::FailoverResults | Ability::MorePassedCommands => Release::Current,
         };
         self >= since
     }

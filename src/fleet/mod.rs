@@ -21,4 +21,7 @@ pub(crate) use elsewhere::{
 };
 pub(crate) use local::{LocalStatus, full_inventory, known_domus, unmanaged_domains};
 pub(crate) use table_faults::table_faults;
-pub(crate) use unknown_names::{KnownNames, check_except_option, check_host_name, domu_not_found};
+pub(crate) use unknown_names::{
+    KnownNames, check_except_option, check_host_name, domu_not_found, first_unknown_domu,
+    refuse_host_as_domu,
+};

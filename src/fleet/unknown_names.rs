@@ -54,6 +54,31 @@ pub(crate) fn check_except_option(
     Ok(())
 }
 
+/// The first of these names that no host knows, and that was not last seen on a silent one.
+pub(crate) fn first_unknown_domu<'a>(fleet: &Fleet, names: &'a [DomuName]) -> Option<&'a DomuName> {
+    let known = fleet.domus_including(names);
+    names.iter().find(|name| {
+        let last_host = fleet.here.remembered.host_with(name.as_str());
+        known.iter().all(|domu| domu.name != **name)
+            && fleet.domu(name).current_host().is_none()
+            && last_host.is_none_or(|host| fleet.has_answered(host))
+    })
+}
+
+/// Refuses the name of a host, for a command that also takes domUs which this host does not know.
+pub(crate) fn refuse_host_as_domu(
+    context: Context<'_>,
+    host_state: &HostState,
+    name: &DomuName,
+) -> Result<(), Failure> {
+    match as_host(host_state, name) {
+        Some(host) if !host_state.knows_domu(context.system, name) => {
+            Err(host_instead_of_domu(context, &host))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The failure of a command for a domU that this host does not know, or that is not here. It gives
 /// the first explanation that fits: the name is that of a host, the command belongs on another
 /// host, the domU was renamed, it runs elsewhere, it is down, or the name is unknown.

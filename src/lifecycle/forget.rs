@@ -41,6 +41,7 @@ pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
 fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let domu = &args.domu;
     let locked = LockedDomu::lock(context, domu, "forget")?;
+    fleet::refuse_host_as_domu(context, &locked.host_state, domu)?;
     let here = &locked.here;
     let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
     check_dead_hosts_are_known(&fleet, args)?;

@@ -2,6 +2,7 @@
 //! run them.
 
 mod advice;
+mod any_host;
 mod operator;
 
 use clap::CommandFactory;
@@ -20,6 +21,7 @@ fn main() {
     let root = root();
     let mut trials = vec![
         Trial::test("mistakes-are-refused", mistakes_are_refused),
+        Trial::test("same-on-every-host", any_host::same_on_every_host),
         Trial::test("lines-fit-a-terminal", lines_fit_a_terminal),
     ];
     for topic in entries(&root).into_iter().filter(|path| path.is_dir()) {

@@ -96,7 +96,8 @@ fn lock_purpose(peer: &HostName, id: u64) -> String {
     format!("command {id} of {peer}")
 }
 
-/// Whether a peer may have this run: a command for named domUs, or this host's part of a failover.
+/// Whether a peer may have this run: a command for named domUs, or this host's part of a command
+/// with `--fleet`.
 fn is_passable(cli: &XenMigrateCli) -> bool {
     // With `--root` or `--path`, the peer could choose the programs that run here.
     let GlobalOptions {
@@ -111,6 +112,10 @@ fn is_passable(cli: &XenMigrateCli) -> bool {
     };
     match &cli.verb {
         XenMigrateVerb::Failover(args) => args.part.is_part() && args.part.on.is_none(),
+        XenMigrateVerb::History(args) => !args.fleet,
+        XenMigrateVerb::Check(args) if args.domus.is_empty() => {
+            !args.fleet && !args.sync && !args.sync_only
+        }
         verb => verb.guest_verb().is_some(),
     }
 }
@@ -175,6 +180,10 @@ mod tests {
             "reverse web",
             "check web --sync",
             "history web",
+            "history",
+            "check --json",
+            "status web",
+            "recover web",
             "failover ALL --host alpha --reason off --yes --share web",
         ] {
             assert!(passes(line), "{line}");
@@ -187,7 +196,12 @@ mod tests {
             "migrate web --shutdown",
             "reverse web --evacuated",
             "check web --replace-config",
-            "check",
+            "check --sync",
+            "check --fleet",
+            "history web --fleet",
+            "recover",
+            "status web --watch",
+            "status web --notify /bin/sh",
             "status --notify /bin/sh",
             "setup ALL --install",
             "forget web",

@@ -18,7 +18,7 @@
 mod passing;
 mod through_home;
 
-pub(crate) use passing::{GuestVerb, LocalTraces};
+pub(crate) use passing::{CommandPlace, GuestVerb, LocalTraces};
 pub(crate) use through_home::WayThroughHome;
 
 use crate::core::advice::{Advice, Note};
@@ -75,10 +75,10 @@ impl TypedCommand {
         if domu.location.host() == Some(this_host) {
             return None;
         }
-        // The domU runs on another host, and no host that has answered is known as its home. This
-        // host may be the home, and then `reverse` belongs here.
+        // The domU runs on another host, and its home is not known. This host may be the home, and
+        // then `reverse` belongs here.
         if self.intent == CommandIntent::Reverse
-            && right_host.is_none()
+            && domu.home().is_none()
             && domu.current_host().is_some()
         {
             return None;

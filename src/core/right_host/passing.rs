@@ -5,7 +5,8 @@
 
 use super::{CommandIntent, right_host_for};
 
-use crate::core::fleet::Domu;
+use crate::core::contact::{Ability, Release};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::names::HostName;
 use crate::core::status_file::{MigrationState, StateEntry};
 
@@ -14,10 +15,22 @@ use crate::core::status_file::{MigrationState, StateEntry};
 pub(crate) enum GuestVerb {
     Start,
     Stop,
-    Migrate,
+    Migrate { is_cold: bool },
     Reverse,
     Check,
     History,
+    Status,
+    Recover,
+}
+
+/// Where the part of a command that concerns one domU is carried out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum CommandPlace {
+    Here,
+    /// The name is the one by which that host is reached.
+    On(HostName),
+    /// Nowhere, because the domU runs on this host already, as the command wants.
+    AlreadyRunningOn(HostName),
 }
 
 /// What this host has of a domU, apart from its table and its state file.
@@ -47,7 +60,7 @@ impl GuestVerb {
             GuestVerb::Reverse => entry.state != MigrationState::Visiting,
             // Repeating the `migrate` that has sent it away is a success here. With a target, only
             // the other hosts can tell whether the domU is still there.
-            GuestVerb::Migrate if has_left => to.is_none(),
+            GuestVerb::Migrate { .. } if has_left => to.is_none(),
             GuestVerb::Stop if has_left => has_own_entry,
             _ => true,
         })
@@ -59,32 +72,90 @@ impl GuestVerb {
             _ if traces.has_domain => true,
             // A standby may start a domU.
             GuestVerb::Start => traces.is_known,
+            // A standby has a replica of its own to show or to repair.
+            GuestVerb::Status | GuestVerb::Recover => traces.is_known,
             // Any of its hosts may repeat a `stop`.
             GuestVerb::Stop => traces.is_known && traces.is_off,
-            GuestVerb::Migrate | GuestVerb::Reverse | GuestVerb::Check | GuestVerb::History => {
-                false
+            GuestVerb::Migrate { .. }
+            | GuestVerb::Reverse
+            | GuestVerb::Check
+            | GuestVerb::History => false,
+        }
+    }
+
+    /// Where the command is carried out, by the answers of all hosts. If no other host can take it,
+    /// that is here, and its refusal then says where to type it.
+    pub(crate) fn place(
+        self,
+        fleet: &Fleet,
+        domu: &Domu<'_>,
+        to: Option<&HostName>,
+    ) -> CommandPlace {
+        let is_target = |host: &HostName| to.is_some_and(|to| to.same_host(host));
+        let runner = undisturbed_runner(domu);
+        let right_host = right_host_for(self.intent(domu, to), domu);
+        // The host that has sent the domU judges a repeated `migrate` by itself.
+        if right_host.is_some_and(is_target) && domu.here().sent_to().is_some_and(is_target) {
+            return CommandPlace::Here;
+        }
+        if let Some(host) = runner.filter(|host| is_target(host)) {
+            return CommandPlace::AlreadyRunningOn(host.clone());
+        }
+        if let Some(there) = right_host.and_then(|host| domu.on(host))
+            && fleet.accepts_commands(there.host)
+            && self.can_be_passed_to(there.release)
+        {
+            return CommandPlace::On(fleet.contact_name_of(there.host).clone());
+        }
+        match runner {
+            Some(host) if self == GuestVerb::Start && !domu.is_kept_off() => {
+                CommandPlace::AlreadyRunningOn(host.clone())
+            }
+            _ => CommandPlace::Here,
+        }
+    }
+
+    /// Whether the domUs are taken one after the other, in the order in which they were named.
+    pub(crate) fn keeps_order(self) -> bool {
+        matches!(self, GuestVerb::Start | GuestVerb::Stop)
+    }
+
+    fn intent(self, domu: &Domu<'_>, to: Option<&HostName>) -> CommandIntent {
+        match self {
+            GuestVerb::Start => CommandIntent::Start,
+            // This repeats the `migrate` with which the home has sent the domU away.
+            GuestVerb::Migrate { is_cold: false }
+                if to.is_none() && domu.current_host().is_some_and(leaves_only_for_a_target) =>
+            {
+                CommandIntent::NeedsTableEntry
+            }
+            GuestVerb::Stop | GuestVerb::Migrate { .. } | GuestVerb::Status => {
+                CommandIntent::NeedsRunningDomain
+            }
+            GuestVerb::Reverse => CommandIntent::Reverse,
+            GuestVerb::Check | GuestVerb::History | GuestVerb::Recover => {
+                CommandIntent::NeedsTableEntry
             }
         }
     }
 
-    /// The host on which the command works, if one is known to be up. `None` also for a repeated
-    /// `migrate`, whose domU this host has sent to `to`, and which is still there.
-    pub(crate) fn right_host<'d>(
-        self,
-        domu: &'d Domu<'_>,
-        to: Option<&HostName>,
-    ) -> Option<&'d HostName> {
-        let intent = match self {
-            GuestVerb::Start => CommandIntent::Start,
-            GuestVerb::Stop | GuestVerb::Migrate => CommandIntent::NeedsRunningDomain,
-            GuestVerb::Reverse => CommandIntent::Reverse,
-            GuestVerb::Check | GuestVerb::History => CommandIntent::NeedsTableEntry,
-        };
-        let is_repetition = |host: &HostName| {
-            [to, domu.here().sent_to()]
-                .iter()
-                .all(|named| named.is_some_and(|named| named.same_host(host)))
-        };
-        right_host_for(intent, domu).filter(|host| !is_repetition(host))
+    fn can_be_passed_to(self, release: Release) -> bool {
+        !matches!(self, GuestVerb::Status | GuestVerb::Recover)
+            || release.supports(Ability::MorePassedCommands)
     }
+}
+
+/// The host that runs the domU, unless a command or a migration is at work on it.
+fn undisturbed_runner<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName> {
+    let runner = domu.current_host()?;
+    runner.running_domain()?;
+    (!domu.is_busy() && !domu.is_in_migration()).then_some(runner.host)
+}
+
+/// Whether the domU is a visitor that a `migrate` without a target would not move from there.
+fn leaves_only_for_a_target(runner: &DomuOnHost<'_>) -> bool {
+    runner.has_state(MigrationState::Visiting)
+        && runner.table_hosts.is_none()
+        && runner.takeover.is_none()
+        && !runner.disks.iter().any(DiskOnHost::has_failed)
 }

@@ -16,8 +16,10 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::fleet::Domu;
 use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
@@ -35,7 +37,7 @@ use std::time::Duration;
 
 /// Ends the migration if the domU is on neither host, and prints how to start it. The exit code is
 /// then `Undecided`, because the domU is still down and a person has to look. It is `Done` for a
-/// domU that no longer exists.
+/// domU that no longer exists, or is off on purpose.
 ///
 /// Returns `None` if the migration was not ended, because the domU may be on one of the hosts or a
 /// signal came. The caller then has to report `settled`, its result of settling. That is replaced
@@ -79,6 +81,11 @@ pub(crate) fn end_migration(
             "{} no longer exists at its home. Its state entries were removed.",
             domu
         ));
+        return Ok(Some(Exit::Done));
+    }
+    if Domu::from_snapshots(&here, [&there]).is_kept_off() {
+        let start = OwnCommand::Start(&domu);
+        context.out(msg!("{} is stopped, and stays off until: {}", domu, start));
         return Ok(Some(Exit::Done));
     }
     print_stopped(context, &domu, &here, &there);
