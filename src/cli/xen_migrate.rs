@@ -440,6 +440,9 @@ pub struct SetupArgs {
     /// Put the line into authorized_keys on the peer, over root's own ssh
     #[arg(long)]
     pub install: bool,
+    /// With ALL: create the keys, and only print each host's lines for authorized_keys
+    #[arg(long, conflicts_with_all = ["install", "cluster", "no_cluster"], hide_short_help = true)]
+    pub print: bool,
     /// With ALL: also a Pacemaker cluster, for failover without a person
     #[arg(long)]
     pub cluster: bool,

@@ -15,6 +15,7 @@ pub(crate) enum OwnCommand<'a> {
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
     SetupAll,
+    PrintKeyLines,
     SetupCluster,
     /// The same without `--install`.
     ProposeCluster,
@@ -131,6 +132,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
             OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
+            OwnCommand::PrintKeyLines => write!(f, "xen-migrate setup ALL --print"),
             OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
             OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),
             OwnCommand::Power(host) => write!(f, "xen-migrate power {host}"),

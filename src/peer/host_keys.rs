@@ -1,8 +1,10 @@
-//! Reads the keys by which ssh recognises a host. Each is given as `TYPE BASE64`.
+//! The keys by which ssh recognises a host. Each is given as `TYPE BASE64`.
 
 use std::path::Path;
 
+use crate::core::message::Message;
 use crate::core::names::join;
+use crate::msg;
 use crate::system::{Call, System};
 
 /// The keys of this host's sshd.
@@ -36,4 +38,13 @@ pub(crate) fn known(system: &dyn System, file: &str, name: &str) -> Vec<String> 
     lines
         .map(|line| join(line.split_whitespace().skip(1).take(2), " "))
         .collect()
+}
+
+/// Removes all keys for this name from the file. ssh-keygen keeps the earlier one as `FILE.old`.
+pub(crate) fn forget(system: &dyn System, file: &str, name: &str) -> Result<(), Message> {
+    let output = system.run(&Call::new("ssh-keygen", ["-R", name, "-f", file]))?;
+    if output.is_success() {
+        return Ok(());
+    }
+    Err(msg!("ssh-keygen: {}", output.stderr.trim()))
 }

@@ -3,12 +3,16 @@
 //! This host logs in to the others with root's own ssh, and has each do the same [`steps`]. A host
 //! that fails is named and left out, and the others are connected all the same.
 
+use std::collections::BTreeMap;
+
+use super::admit::AdmittedHost;
 use super::cluster;
-use super::steps::{self, AdmittedHost, SetupStep, StepReport};
+use super::steps::{self, SetupStep, StepReport};
 use super::{PROGRAM, program_here};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, has_host, join, unique};
@@ -74,6 +78,9 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         return Err(Failure::new(exit, text));
     }
 
+    if args.print {
+        return Ok(setup.print_lines(&args.key_type));
+    }
     let names = join(setup.hosts.iter().map(|found| &found.host), ", ");
     context.out(msg!("{} hosts: {}", setup.hosts.len(), names));
     if args.no_cluster {
@@ -226,62 +233,131 @@ impl<'a> FleetSetup<'a> {
         Err(msg!("xen-drbd is not installed there, or needs --program"))
     }
 
-    /// Creates the keys, installs each on all other hosts, and tests them.
+    /// Creates the keys, installs each on all other hosts, and tests them. Where a login is denied,
+    /// the line gets the present addresses, and is tested again.
     pub(super) fn connect(&mut self, key_type: &str) {
+        let admitted = self.prepare(key_type);
+        self.on_each_host(|target| SetupStep::Admit {
+            program: target.program.clone(),
+            hosts: admitted[&target.host].clone(),
+        });
+        let others = |tester: &FoundHost<'_>| {
+            Vec::from_iter(
+                admitted[&tester.host]
+                    .iter()
+                    .map(|other| other.host.clone()),
+            )
+        };
+        let tests = self.collect_reports(|tester| SetupStep::Test(others(tester)));
+        if tests.iter().all(|report| report.denied_by.is_empty()) {
+            return self.print_reports(&tests);
+        }
+
+        let tests: BTreeMap<HostName, StepReport> =
+            self.host_names().into_iter().zip(tests).collect();
+        self.on_each_host(|target| {
+            let mut hosts = admitted[&target.host].clone();
+            for other in &mut hosts {
+                other.was_denied = has_host(&tests[&other.host].denied_by, &target.host);
+            }
+            hosts.retain(|other| other.was_denied);
+            SetupStep::Admit {
+                program: target.program.clone(),
+                hosts,
+            }
+        });
+        self.on_each_host(|tester| {
+            if tests[&tester.host].denied_by.is_empty() {
+                SetupStep::Test(others(tester))
+            } else {
+                SetupStep::TestAgain(others(tester))
+            }
+        });
+    }
+
+    /// Creates the keys, and prints the lines that `--install` would add on each host.
+    fn print_lines(&mut self, key_type: &str) -> Exit {
+        let admitted = self.prepare(key_type);
+        let console = self.context.console;
+        let mut problems = Vec::new();
+        for FoundHost { host, program, .. } in &self.hosts {
+            console.say(To::Machine, &format!("# {host}:{AUTHORIZED_KEYS}"));
+            for other in &admitted[host] {
+                match other.line(host, program) {
+                    Ok(line) => console.say(To::Machine, &line),
+                    Err(why) => problems.push((host.clone(), why)),
+                }
+            }
+        }
+        for (host, why) in problems {
+            self.print_problem(&host, why);
+        }
+        if self.has_problems {
+            Exit::PartlyFailed
+        } else {
+            Exit::Done
+        }
+    }
+
+    /// Creates the keys, and returns for each host the others that it has to admit. A host without
+    /// a key is left out from here on.
+    fn prepare(&mut self, key_type: &str) -> BTreeMap<HostName, Vec<AdmittedHost>> {
         let all_names: Vec<HostName> = self
             .hosts
             .iter()
             .flat_map(|found| found.names.clone())
             .collect();
-        let mut prepared = self.on_each_host(|_| SetupStep::Prepare {
+        let reports = self.on_each_host(|_| SetupStep::Prepare {
             key_type: key_type.to_string(),
             hosts: all_names.clone(),
         });
-        for (found, report) in self.hosts.iter().zip(&mut prepared) {
+        let mut ready: Vec<_> = self.hosts.iter().zip(reports).collect();
+        ready.retain(|(_, report)| !report.public_key.is_empty());
+
+        let mut admitted: BTreeMap<HostName, Vec<AdmittedHost>> = BTreeMap::new();
+        for (found, report) in &ready {
+            let mut host_keys = report.host_keys.clone();
             // A host's word about its own keys is not enough: root here must have accepted them.
             if let Some(login) = &found.login {
                 let accepted = login.accepted_host_keys();
-                report.host_keys.retain(|key| accepted.contains(key));
+                host_keys.retain(|key| accepted.contains(key));
             }
-        }
-
-        let mut ready = Vec::new();
-        for (found, report) in self.hosts.iter().zip(prepared) {
-            if !report.public_key.is_empty() {
-                ready.push((found.host.clone(), found.names.clone(), report));
-            }
-        }
-        self.hosts
-            .retain(|found| ready.iter().any(|(host, ..)| *host == found.host));
-
-        self.on_each_host(|target| {
-            let mut admitted = Vec::new();
-            for (host, names, report) in ready.iter().filter(|(host, ..)| *host != target.host) {
+            for (target, _) in &ready {
+                let others = admitted.entry(target.host.clone()).or_default();
+                if target.host == found.host {
+                    continue;
+                }
                 let sources = target
                     .names
                     .iter()
                     .filter_map(|name| report.sources.get(name));
-                admitted.push(AdmittedHost {
-                    host: host.clone(),
-                    names: names.clone(),
+                others.push(AdmittedHost {
+                    host: found.host.clone(),
+                    names: found.names.clone(),
                     public_key: report.public_key.clone(),
                     from: unique(sources.flatten().copied()),
-                    host_keys: report.host_keys.clone(),
+                    host_keys: host_keys.clone(),
+                    present_host_keys: report.host_keys.clone(),
+                    was_denied: false,
                 });
             }
-            SetupStep::Admit {
-                program: target.program.clone(),
-                hosts: admitted,
-            }
-        });
-        self.on_each_host(|tester| {
-            let hosts = ready.iter().map(|(host, ..)| host.clone());
-            SetupStep::Test(hosts.filter(|host| *host != tester.host).collect())
-        });
+        }
+        self.hosts
+            .retain(|found| admitted.contains_key(&found.host));
+        admitted
     }
 
     /// Has each host do its step, and prints the problems. The reports are in the order of `hosts`.
     pub(super) fn on_each_host(
+        &mut self,
+        step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
+    ) -> Vec<StepReport> {
+        let reports = self.collect_reports(step_for);
+        self.print_reports(&reports);
+        reports
+    }
+
+    fn collect_reports(
         &mut self,
         step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
     ) -> Vec<StepReport> {
@@ -310,13 +386,10 @@ impl<'a> FleetSetup<'a> {
                 None => steps::perform(context, &step_for(found)),
             });
         }
-        for (position, report) in reports.iter().enumerate() {
-            self.print_problems(&self.hosts[position].host.clone(), report);
-        }
         reports
     }
 
-    /// The same for one host alone.
+    /// Like [`Self::on_each_host`], for one host alone.
     pub(super) fn on_host(&mut self, position: usize, step: impl Fn() -> SetupStep) -> StepReport {
         let mut alone = FleetSetup {
             hosts: vec![self.hosts.remove(position)],
@@ -326,6 +399,12 @@ impl<'a> FleetSetup<'a> {
         self.hosts.insert(position, alone.hosts.remove(0));
         self.has_problems = alone.has_problems;
         report
+    }
+
+    fn print_reports(&mut self, reports: &[StepReport]) {
+        for (host, report) in self.host_names().iter().zip(reports) {
+            self.print_problems(host, report);
+        }
     }
 
     fn print_problems(&mut self, host: &HostName, report: &StepReport) {

@@ -8,6 +8,7 @@
 //!
 //! `setup ALL` is in [`all_hosts`], and its `--cluster` in [`cluster`].
 
+mod admit;
 mod all_hosts;
 mod cluster;
 mod key;
@@ -19,7 +20,7 @@ use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{self, HostArgument, SetupArgs};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::login::key_lines::key_line;
+use crate::core::login::key_lines::{KeyRights, key_line};
 use crate::core::login::{self, LoginObstacle};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, join};
@@ -77,6 +78,8 @@ struct PeerSetup {
     from: Option<String>,
     program: Option<String>,
     key_type: String,
+    /// Those of both lines. Two hosts of a fleet keep theirs.
+    rights: KeyRights,
 }
 
 pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
@@ -85,6 +88,9 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
             Exit::Usage,
             msg!("--cluster and --no-cluster go with ALL"),
         )),
+        (HostArgument::Host(_), _) if args.print => {
+            Err(Failure::new(Exit::Usage, msg!("--print goes with ALL")))
+        }
         (HostArgument::Host(new), Some(old)) => rename::run(context, HostRename { old, new }),
         (HostArgument::Host(host), None) => {
             let args = PeerSetup {
@@ -93,6 +99,7 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
                 from: args.from.clone(),
                 program: args.program.clone(),
                 key_type: args.key_type.clone(),
+                rights: ssh::rights_of_peer(context.system, host).unwrap_or(KeyRights::Migrations),
             };
             set_up_peer(context, &args)
         }
@@ -183,7 +190,13 @@ fn line_for_peer(
         Some(addresses) => addresses.clone(),
         None => our_addresses(context, &args.host)?,
     };
-    Ok(key_line(&from, &program_on_peer(args), us, public_key))
+    Ok(key_line(
+        &from,
+        &program_on_peer(args),
+        us,
+        args.rights,
+        public_key,
+    ))
 }
 
 /// The addresses from which this host connects to the peer, separated by commas for `from=`.
@@ -236,6 +249,12 @@ fn print_manual_steps(
         OwnCommand::Setup(us.as_str())
     );
     context.console.print_message(To::Out, &further_steps);
+    // A new or replaced host cannot know which keys the others have.
+    if ssh::rights_of_peer(system, peer).is_none() {
+        let setup_all =
+            OwnCommand::SetupAll.as_fix_if(msg!("the other hosts were set up with ALL"));
+        context.out(setup_all.to_message());
+    }
     let failure = not_accepted(peer, error);
     match cause {
         Some(cause) => failure.with_cause(cause),

@@ -7,32 +7,32 @@ use crate::cli::common::BadValue;
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
 use std::collections::BTreeMap;
-use std::io;
 use std::mem;
 use std::net::IpAddr;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::admit::{AdmittedHost, admit};
 use super::key;
-use super::way_back::{authorized_keys_path, plain_key};
 use crate::cli::common::Verbosity;
+use crate::core::advice::Note;
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::inventory::InventoryScope;
-use crate::core::login::key_lines::{key_line, with_fleet_key};
-use crate::core::message::Message;
-use crate::core::names::{HostName, join, unique};
+use crate::core::login::{self, LoginObstacle};
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{HostName, has_host, unique};
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
-use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{migrate_tab, status_file};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
-use crate::peer::{addresses, host_keys, ssh};
+use crate::peer::ssh::{self, SshFailure};
+use crate::peer::{PeerFault, RemoteHost, addresses, failed_login, host_keys};
 use crate::standby;
 use crate::system::{System, To};
 
@@ -56,20 +56,12 @@ pub(super) enum SetupStep {
     },
     /// Try these hosts, and send the lists.
     Test(Vec<HostName>),
+    /// The same for a host that has reported `denied_by`, after its lines were mended. Only this
+    /// step looks into a denial, because sshd locks out a host that keeps failing.
+    TestAgain(Vec<HostName>),
     /// Ask the switches for these hosts.
     AskSwitches(Vec<HostName>),
     Cluster(ClusterStep),
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct AdmittedHost {
-    /// The name that it gives itself.
-    pub host: HostName,
-    /// All names by which some host calls it.
-    pub names: Vec<HostName>,
-    pub public_key: String,
-    pub from: Vec<IpAddr>,
-    pub host_keys: Vec<String>,
 }
 
 /// What the steps find. Each fills in its own fields.
@@ -81,6 +73,8 @@ pub(super) struct StepReport {
     pub public_key: String,
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
+    /// The hosts that have denied the migration key.
+    pub denied_by: Vec<HostName>,
     pub readiness: Option<Readiness>,
     pub cluster: Option<MemberFacts>,
     pub guests: Vec<Guest>,
@@ -120,11 +114,19 @@ fn try_step(
         SetupStep::Admit { program, hosts } => {
             let program = xen_migrate::program(program).map_err(|BadValue(why)| why)?;
             for host in hosts {
-                report.problems.extend(admit(system, &program, host).err());
+                report
+                    .problems
+                    .extend(admit(system, &us, &program, host).err());
+            }
+            if hosts.iter().any(|host| host.was_denied) {
+                report.problems.extend(obstacle_of_own_sshd(system, &us));
             }
             Ok(())
         }
-        SetupStep::Test(hosts) => test(context, hosts, report),
+        SetupStep::Test(hosts) | SetupStep::TestAgain(hosts) => {
+            let explains_denials = matches!(step, SetupStep::TestAgain(_));
+            test(context, hosts, explains_denials, report)
+        }
         SetupStep::AskSwitches(hosts) => {
             report.readiness = Some(cluster::switches::ask_here(system, &us, hosts)?);
             Ok(())
@@ -178,74 +180,61 @@ fn prepare(
     Ok(())
 }
 
-fn admit(system: &dyn System, program: &str, peer: &AdmittedHost) -> Result<(), Message> {
-    trust_host_keys(system, peer)?;
-
-    // The line is made here from plain parts, so no other host chooses what its key may run.
-    let host = &peer.host;
-    let (kind, key) =
-        plain_key(&peer.public_key).ok_or_else(|| msg!("{} has sent no usable key", host))?;
-    if peer.from.is_empty() {
-        return Err(msg!("unknown from which address {} connects", host));
-    }
-    let public_key = format!("{kind} {key} xen-migrate@{host}");
-    let line = key_line(&join(&peer.from, ","), program, host, &public_key);
-
-    let path = authorized_keys_path(system);
-    let file_error = |why: io::Error| msg!("{}: {}", path, why);
-    let before = match system.read(Path::new(&path)) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Vec::new(),
-        read => read.map_err(file_error)?,
-    };
-    let after = with_fleet_key(&before, host, key, &line)
-        .ok_or_else(|| msg!("{} has the key of {} with another command", path, host))?;
-    if after != before {
-        system
-            .replace(Path::new(&path), &after)
-            .map_err(file_error)?;
-        system.log(&format!("setup: {host} may pass commands to this host"));
-    }
-    Ok(())
+/// Why this host's sshd does not read the lines in `authorized_keys`, or refuses root anyway.
+fn obstacle_of_own_sshd(system: &dyn System, us: &HostName) -> Option<Message> {
+    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
+    Some(note_of_obstacle(&obstacle, us).to_message())
 }
 
-fn trust_host_keys(system: &dyn System, peer: &AdmittedHost) -> Result<(), Message> {
-    let keys: Vec<_> = peer
-        .host_keys
-        .iter()
-        .filter_map(|key| plain_key(key))
-        .collect();
-    if keys.is_empty() {
-        return Ok(());
+fn note_of_obstacle(obstacle: &LoginObstacle, host: &HostName) -> Note {
+    let mut note = obstacle.note(host);
+    if obstacle.needs_authorized_keys_line() {
+        note.advice.push(OwnCommand::PrintKeyLines.as_see());
     }
-    let mut lines = Vec::new();
-    for name in &peer.names {
-        let name = ssh::route(system, name)
-            .unwrap_or_default()
-            .name_in_known_hosts(name);
-        let known = host_keys::known(system, &system.real_path(ssh::KNOWN_HOSTS), &name);
-        for (kind, key) in &keys {
-            if !known.contains(&format!("{kind} {key}")) {
-                lines.push(format!("{name} {kind} {key}"));
-            }
-        }
+    note
+}
+
+/// Looks for the cause of a failed login, which takes further logins.
+fn cause_of_failed_login(system: &dyn System, us: &HostName, host: &HostName) -> Option<Note> {
+    let remote = RemoteHost::new(system, us, host);
+    let error = remote.ping().err()?;
+    if error.fault == PeerFault::Unreachable(SshFailure::UnknownHostKey) {
+        let what = msg!(
+            "Its host key must be in {}, whatever UserKnownHostsFile says.",
+            ssh::KNOWN_HOSTS
+        );
+        return Some(what.into());
     }
-    let path = system.resolve(Path::new(ssh::KNOWN_HOSTS));
-    let path = path.unwrap_or_else(|_| ssh::KNOWN_HOSTS.to_string());
-    add_lines(system, &path, "", &unique(lines)).map_err(|why| msg!("{}: {}", path, why))
+    if !error.is_key_denied() {
+        return failed_login::wrong_port(system, host, &error);
+    }
+    let facts = failed_login::facts(&remote);
+    Some(match login::obstacle(&facts) {
+        Some(obstacle) => note_of_obstacle(&obstacle, host),
+        None => login::note_for_unexplained_denial(host, facts.source_address),
+    })
 }
 
 /// Asks the hosts with the migration key, which also makes this host remember them.
-fn test(context: Context<'_>, hosts: &[HostName], report: &mut StepReport) -> Result<(), Message> {
+fn test(
+    context: Context<'_>,
+    hosts: &[HostName],
+    explains_denials: bool,
+    report: &mut StepReport,
+) -> Result<(), Message> {
     let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = fleet::ask(context.system, here, &request, hosts);
+    report.denied_by = fleet.hosts_that_deny_the_key();
     for host in hosts {
         if let Some(no_answer) = fleet.no_answer(host) {
-            report.problems.push(msg!(
-                "cannot log in to {}: {}",
-                host,
-                no_answer.in_one_line()
-            ));
+            let mut problem = msg!("cannot log in to {}: {}", host, no_answer.in_one_line());
+            if (explains_denials || !has_host(&report.denied_by, host))
+                && let Some(cause) = cause_of_failed_login(context.system, &fleet.here.host, host)
+            {
+                problem += msg!("\n  {}", cause.to_message());
+            }
+            report.problems.push(problem);
         } else if !fleet.accepts_commands(host) {
             report
                 .problems

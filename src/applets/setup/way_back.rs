@@ -10,7 +10,7 @@ use super::{program_here, program_on_peer};
 use crate::cli::xen_migrate::addresses;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::login::key_lines::key_line;
+use crate::core::login::key_lines::{FLEET_OPTION, KeyRights, key_line};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -112,7 +112,7 @@ fn install_key_of_peer(
     let printed = run_on_peer("setup")?.stdout;
     let line = printed
         .lines()
-        .find_map(|line| rebuild_authorized_line(line, peer));
+        .find_map(|line| rebuild_authorized_line(line, peer, args.rights));
     let line = line.ok_or(PeerKeyError::PeerCommandFailed)?;
     let file = authorized_keys_path(system);
     let head_of_new_file = "";
@@ -152,16 +152,20 @@ pub(super) fn plain_key(public: &str) -> Option<(&str, &str)> {
 /// peer cannot choose what its key may run here. `None`: this is not such a line for `peer`.
 ///
 /// The line is `from="ADDRESSES",restrict,command="PROGRAM migrate2 --peer NAME" TYPE KEY COMMENT`.
-fn rebuild_authorized_line(line: &str, peer: &HostName) -> Option<String> {
+fn rebuild_authorized_line(line: &str, peer: &HostName, rights: KeyRights) -> Option<String> {
     let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
     let from = addresses(from).ok()?;
     let (command, public) = rest.rsplit_once("\" ")?;
     let (_, name) = command.rsplit_once(" --peer ")?;
-    let name: HostName = name.parse().ok()?;
+    let name: HostName = name
+        .trim_end_matches(FLEET_OPTION)
+        .trim_end()
+        .parse()
+        .ok()?;
     let (kind, key) = plain_key(public)?;
     let public_key = format!("{kind} {key} xen-migrate@{name}");
     name.same_host(peer)
-        .then(|| key_line(&from, &program_here(), &name, &public_key))
+        .then(|| key_line(&from, &program_here(), &name, rights, &public_key))
 }
 
 /// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
@@ -178,7 +182,7 @@ mod tests {
     fn the_peer_may_name_several_addresses_but_no_pattern() {
         let rebuilt = |from: &str| {
             let line = format!("from=\"{from}\",restrict,command=\"x --peer b\" ssh-ed25519 AAAA");
-            rebuild_authorized_line(&line, &"b".parse().unwrap())
+            rebuild_authorized_line(&line, &"b".parse().unwrap(), KeyRights::Migrations)
         };
         let line = rebuilt("2001:db8::2,192.0.2.2").unwrap();
         assert!(line.starts_with("from=\"2001:db8::2,192.0.2.2\",restrict,"));

@@ -1,16 +1,84 @@
 //! The lines of migration keys in `authorized_keys`, and how `setup ALL` changes that file.
 
+use std::net::IpAddr;
+
 use crate::core::names::HostName;
 
 /// The option of `migrate2` with which a key may pass commands.
-const FLEET_OPTION: &str = "--fleet";
+pub(crate) const FLEET_OPTION: &str = "--fleet";
 
 /// Put before a line that `setup ALL` has taken out of use.
 const REPLACED: &str = "# replaced by setup ALL: ";
 
+/// What a migration key may ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyRights {
+    Migrations,
+    /// It may also pass commands.
+    Fleet,
+}
+
 /// The line that admits the key of `peer`, only from these addresses and only to run `migrate2`.
-pub(crate) fn key_line(from: &str, program: &str, peer: &HostName, public_key: &str) -> String {
-    format!("from=\"{from}\",restrict,command=\"{program} migrate2 --peer {peer}\" {public_key}")
+pub(crate) fn key_line(
+    from: &str,
+    program: &str,
+    peer: &HostName,
+    rights: KeyRights,
+    public_key: &str,
+) -> String {
+    let mut command = format!("{program} migrate2 --peer {peer}");
+    if rights == KeyRights::Fleet {
+        command = format!("{command} {FLEET_OPTION}");
+    }
+    format!("from=\"{from}\",restrict,command=\"{command}\" {public_key}")
+}
+
+/// The rights that this text of `authorized_keys` gives `peer`. `None`: it has no line for it.
+pub(crate) fn rights_of(file: &str, peer: &HostName) -> Option<KeyRights> {
+    let mut rights = None;
+    for line in file.lines().filter(|line| is_line_of(line, peer)) {
+        if line.split([' ', '"']).any(|word| word == FLEET_OPTION) {
+            return Some(KeyRights::Fleet);
+        }
+        rights = Some(KeyRights::Migrations);
+    }
+    rights
+}
+
+fn is_line_of(line: &str, peer: &HostName) -> bool {
+    super::migration_key(line).is_some_and(|(owner, _)| owner.same_host(peer))
+}
+
+/// The file with `new_line` in place of a line that differs from it only in the addresses. That one
+/// becomes a comment. A line with a pattern or with other options is the operator's, and stays.
+pub(crate) fn with_new_addresses(file: &[u8], new_line: &str) -> Vec<u8> {
+    let mut changed = Vec::new();
+    for bytes in file.split_inclusive(|byte| *byte == b'\n') {
+        let line = String::from_utf8_lossy(bytes);
+        let line = line.trim_end();
+        let rest = after_addresses(line);
+        if line != new_line && rest.is_some() && rest == after_addresses(new_line) {
+            changed.extend(format!("{REPLACED}{line}\n{new_line}\n").bytes());
+        } else {
+            changed.extend(bytes);
+        }
+    }
+    changed
+}
+
+/// The rest of a line that begins with `from=` and plain addresses.
+fn after_addresses(line: &str) -> Option<&str> {
+    let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
+    let is_address = |word: &str| word.parse::<IpAddr>().is_ok();
+    from.split(',').all(is_address).then_some(rest)
+}
+
+/// Whether a line of the file has this key, which is given in base64.
+pub(crate) fn has_key(file: &str, key: &str) -> bool {
+    let mut lines = file
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    lines.any(|line| line.split_whitespace().any(|word| word == key))
 }
 
 /// The file with the key of `peer` admitted for the fleet. `new_line` is its [`key_line`], and
@@ -26,27 +94,24 @@ pub(crate) fn with_fleet_key(
     new_line: &str,
 ) -> Option<Vec<u8>> {
     let mut changed = Vec::new();
-    let mut has_key = false;
+    let mut is_found = false;
     for bytes in file.split_inclusive(|byte| *byte == b'\n') {
         let line = String::from_utf8_lossy(bytes);
-        let is_comment = line.trim_start().starts_with('#');
-        if !is_comment && line.split_whitespace().any(|word| word == key) {
-            has_key = true;
+        if has_key(&line, key) {
+            is_found = true;
             changed.extend(with_fleet_option(bytes)?);
             continue;
         }
-        if !is_comment
-            && super::migration_key(&line).is_some_and(|(owner, _)| owner.same_host(peer))
-        {
+        if is_line_of(&line, peer) {
             changed.extend(REPLACED.bytes());
         }
         changed.extend(bytes);
     }
-    if !has_key {
+    if !is_found {
         if !changed.is_empty() && !changed.ends_with(b"\n") {
             changed.push(b'\n');
         }
-        changed.extend(with_fleet_option(format!("{new_line}\n").as_bytes())?);
+        changed.extend(format!("{new_line}\n").bytes());
     }
     Some(changed)
 }
@@ -87,7 +152,13 @@ mod tests {
 
     fn changed(file: &[u8]) -> Option<Vec<u8>> {
         let peer = "beta".parse().unwrap();
-        let line = key_line("10.0.0.2", "/bin/xen-migrate", &peer, "ssh-ed25519 NEW c");
+        let line = key_line(
+            "10.0.0.2",
+            "/bin/xen-migrate",
+            &peer,
+            KeyRights::Fleet,
+            "ssh-ed25519 NEW c",
+        );
         with_fleet_key(file, &peer, "NEW", &line)
     }
 
@@ -114,6 +185,22 @@ mod tests {
         let old = LINE.replace("NEW", "OLD");
         let file = String::from_utf8(changed(old.as_bytes()).unwrap()).unwrap();
         assert_eq!(file, format!("{REPLACED}{old}{LINE}"));
+    }
+
+    #[test]
+    fn only_our_own_line_gets_new_addresses() {
+        let mended = |file: &str| {
+            String::from_utf8(with_new_addresses(file.as_bytes(), LINE.trim())).unwrap()
+        };
+        let old = LINE.replace("10.0.0.2", "10.0.0.9");
+        assert_eq!(mended(&old), format!("{REPLACED}{old}{LINE}"));
+        for kept in [
+            LINE,
+            &old.replace(".9", ".*"),
+            &old.replace("restrict", "no-pty"),
+        ] {
+            assert_eq!(mended(kept), kept);
+        }
     }
 
     #[test]

@@ -26,17 +26,23 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     let entry = entry_with_peer(here, peer);
     let has_entry = entry.is_some();
     let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
+    let is_sent_by_peer = |name: &ResourceName| {
+        is_incoming && is_in_migration_with(here, name, peer) && !is_foreign_to(here, name, peer)
+    };
     let is_permitted = match action {
         Action::ExpectIncoming {
             resources_to_restore,
             ..
-        } => may_begin_migration(here, resources_to_restore, peer),
+        } => {
+            refuse_peer_without_replica(here, resources_to_restore, peer)?;
+            may_begin_migration(here, resources_to_restore, peer)
+        }
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
-            is_incoming && is_in_migration_with(here, name, peer)
+            is_sent_by_peer(name)
         }
         Action::Promote(name) => match here.replica(name) {
             // `may_promote` gives its own reason for a refusal.
-            Some(resource) if is_incoming && is_in_migration_with(here, name, peer) => {
+            Some(resource) if is_sent_by_peer(name) => {
                 return may_promote(resource, here.drbd_version);
             }
             _ => false,
@@ -175,6 +181,28 @@ fn resource_with_peer<'a>(
 ) -> Option<&'a ResourceSnapshot> {
     let resource = here.replica(name);
     resource.filter(|resource| resource.links().iter().any(|link| link.may_lead_to(peer)))
+}
+
+/// Whether this host has the resource, and drbd.conf does not have it on the peer.
+fn is_foreign_to(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+    let mut resources = here.all_replicas();
+    resources.any(|it| it.replica.resource == *name && !it.configured.may_have_host(peer))
+}
+
+/// Refuses a peer that cannot be running the domU: it lacks one of the resources that it has
+/// `named`, or all that the domU has here.
+fn refuse_peer_without_replica(
+    here: &DomuSnapshot,
+    named: &[ResourceName],
+    peer: &HostName,
+) -> Result<(), Message> {
+    let is_foreign = |name: &ResourceName| is_foreign_to(here, name, peer);
+    let of_domu: Vec<_> = here.all_replicas().map(|it| &it.replica.resource).collect();
+    if named.iter().any(is_foreign) || (!of_domu.is_empty() && of_domu.into_iter().all(is_foreign))
+    {
+        return Err(msg!("By drbd.conf, {} has no disk of {}.", peer, here.domu));
+    }
+    Ok(())
 }
 
 fn is_primary(resource: &ResourceSnapshot) -> bool {

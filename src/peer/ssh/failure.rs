@@ -1,8 +1,9 @@
 //! Recognises from the messages of `ssh` why a login has failed, and has the advice for it.
 
-use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, key_path};
+use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, key_path, rights_of_peer};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::login::key_lines::KeyRights;
 use crate::core::names::HostName;
 use crate::core::protocol::without_source_location;
 use crate::msg;
@@ -177,7 +178,10 @@ impl SshFailure {
             format!("ssh root@{peer}")
         };
         match self {
-            SshFailure::NotAuthorised => OwnCommand::Setup(peer.as_str()).as_fix(),
+            SshFailure::NotAuthorised => match rights_of_peer(system, peer) {
+                Some(KeyRights::Fleet) => OwnCommand::SetupAll.as_fix(),
+                _ => OwnCommand::Setup(peer.as_str()).as_fix(),
+            },
             SshFailure::BadConfig => Advice::See(by_hand),
             SshFailure::UnknownHostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",

@@ -12,7 +12,9 @@ mod failure;
 pub(super) use failure::has_reached_nobody;
 pub(crate) use failure::{SshFailure, may_be_overload, no_such_host_advice, without_host_and_port};
 
+use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
+use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -32,6 +34,14 @@ const MAX_SOCKET_PATH: usize = 90;
 /// These are two options, parted by a space as in [`arguments`]. The first keeps an ssh that does
 /// not know the second from failing.
 const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_vfatal*";
+
+/// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
+/// same, so these are also the rights to advise for this host's key there.
+pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
+    let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
+    let file = system.read(Path::new(&path)).ok()?;
+    rights_of(&String::from_utf8_lossy(&file), peer)
+}
 
 fn has_config(system: &dyn System) -> bool {
     system.read(Path::new(SSH_CONFIG)).is_ok()

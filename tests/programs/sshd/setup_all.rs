@@ -100,3 +100,63 @@ fn only_a_line_with_the_option_takes_commands() {
         .reports(&["may not run commands"]);
     gamma.xen_migrate(&["ping", "dom0-alpha"]).code(0);
 }
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
+fn the_printed_lines_are_those_that_are_installed() {
+    let (fleet, _own_ssh, program) = chain();
+    let (alpha, gamma) = (fleet.alpha(), &fleet.dom0s[2]);
+    let before = gamma.read(KEYS);
+    let printed = alpha.xen_migrate(&["setup", "ALL", "--print", "--program", &program]);
+    assert_eq!(gamma.read(KEYS), before);
+
+    set_up(alpha, &program).code(0);
+    let (_, lines) = printed
+        .out
+        .split_once(&format!("# dom0-gamma:{KEYS}\n"))
+        .unwrap();
+    assert_eq!(lines.matches(" --fleet").count(), 2);
+    assert!(gamma.read(KEYS).ends_with(lines));
+}
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
+fn a_replaced_host_key_is_no_longer_trusted() {
+    let (fleet, _own_ssh, program) = chain();
+    let (alpha, gamma) = (fleet.alpha(), &fleet.dom0s[2]);
+    set_up(alpha, &program).code(0);
+    keygen(&gamma.at("/root/old"), "old");
+    let (old, known) = (gamma.read("/root/old.pub"), gamma.read(KNOWN_HOSTS));
+    let name = known.split(' ').next().unwrap();
+    gamma.write(KNOWN_HOSTS, &format!("{known}{name} {old}"));
+
+    set_up(alpha, &program).code(0);
+    assert!(
+        !gamma
+            .read(KNOWN_HOSTS)
+            .contains(old.split(' ').nth(1).unwrap())
+    );
+}
+
+#[test]
+#[ignore = "needs root and OpenSSH"]
+fn an_old_address_is_mended_and_a_pattern_of_the_operator_is_explained() {
+    let (fleet, _own_ssh, program) = chain();
+    let (alpha, gamma) = (fleet.alpha(), &fleet.dom0s[2]);
+    set_up(alpha, &program).code(0);
+    let keys = gamma.read(KEYS);
+    let (from, _) = keys
+        .lines()
+        .last()
+        .unwrap()
+        .split_once(",restrict")
+        .unwrap();
+
+    gamma.write(KEYS, &keys.replace(from, "from=\"192.0.2.99\""));
+    set_up(alpha, &program).code(0);
+
+    gamma.write(KEYS, &keys.replace(from, "from=\"192.0.2.*\""));
+    set_up(alpha, &program)
+        .code(6)
+        .reports(&["its from= must have"]);
+}
