@@ -6,6 +6,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::table_cell::Color;
 use crate::msg;
+use serde::Serialize;
 use std::fmt;
 
 /// One problem: what it is about, how urgent it is, and what to do.
@@ -45,7 +46,8 @@ pub(crate) enum Subject {
 }
 
 /// How urgent something is, in the terms of monitoring systems. The least urgent comes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
     Ok,
     /// Every domU does its work, and something needs attention.

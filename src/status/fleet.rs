@@ -59,7 +59,7 @@ pub(super) fn run(
     }
     if args.json {
         let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
-        json::print_fleet(context, &fleet, &domus, &missing, risks)?;
+        json::print_fleet(context, &fleet, &domus, &missing, risks, Some(report))?;
     } else {
         let shown = domus
             .iter()

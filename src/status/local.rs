@@ -58,9 +58,7 @@ pub(super) fn run(
     }
 
     // Print the domUs and the problems.
-    if args.json {
-        json::print_local(context, &status, &domus, config_problems_here)?;
-    } else {
+    if !args.json {
         table::begin_screen(context, args);
         if shows_all_domus && host_state.table.is_missing {
             let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
@@ -86,14 +84,17 @@ pub(super) fn run(
         }
         report.print(context);
     }
-    // The table's faults join the report only after it is printed, for `--notify` and Nagios. They
-    // were printed above, with the line in question.
+    // The table's faults join the report only after it is printed, for JSON and monitoring. A
+    // person has seen them above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
         report.add(
             Subject::PlaceInFile(place),
             Note::new(fault.what.clone(), None),
         );
+    }
+    if args.json {
+        json::print_local(context, &status, &domus, config_problems_here, report)?;
     }
     if let Some(domu) = unknown.first() {
         return Err(domu_not_found(context, host_state, &domu.name));

@@ -19,7 +19,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     let domu = domus.iter().find(|domu| domu.name == args.domu);
     if args.json {
-        super::json::print_fleet(context, &fleet, &domus, &missing, Vec::new())?;
+        super::json::print_fleet(context, &fleet, &domus, &missing, Vec::new(), None)?;
     } else {
         let answer = match domu {
             Some(domu) => location_sentence(domu),

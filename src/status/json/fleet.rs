@@ -1,6 +1,7 @@
 //! The output of `status --fleet --json` and `where --json`: each host that was asked, and each
 //! domU as all answers together show it.
 
+use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::Role;
@@ -13,6 +14,7 @@ use crate::msg;
 use crate::status::dead_hosts::{self, DeadHostJson};
 use crate::status::missing_hosts::MissingHosts;
 use crate::status::rehearsal::FailoverRiskJson;
+use crate::status::report::ProblemReport;
 use serde::Serialize;
 
 /// The output of `status --fleet --json` and `where --json`.
@@ -22,6 +24,9 @@ struct FleetJson<'a> {
     host: &'a HostName,
     hosts: Vec<HostJson<'a>>,
     domus: Vec<FleetDomuJson<'a>>,
+    /// `where` has none.
+    #[serde(flatten)]
+    diagnostics: Option<DiagnosticsJson<'a>>,
     /// What would stay down if a host died now.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     failover_risks: Vec<FailoverRiskJson<'a>>,
@@ -96,6 +101,7 @@ pub(in crate::status) fn print_fleet(
     domus: &[Domu<'_>],
     missing: &MissingHosts<'_>,
     failover_risks: Vec<FailoverRiskJson<'_>>,
+    problems: Option<&ProblemReport>,
 ) -> Result<(), Failure> {
     let mut hosts: Vec<HostJson<'_>> = fleet
         .inventories()
@@ -121,6 +127,7 @@ pub(in crate::status) fn print_fleet(
         host: &fleet.here.host,
         hosts,
         domus: domus.iter().map(fleet_domu).collect(),
+        diagnostics: problems.map(|problems| DiagnosticsJson::of(problems, &fleet.here.host)),
         failover_risks,
         cluster_problems: fleet.has_cluster().then(|| {
             let problems = fleet.cluster_problems();

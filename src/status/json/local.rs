@@ -1,5 +1,6 @@
 //! The output of `status --json`: what this host alone shows of its domUs.
 
+use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
 use crate::core::advice::Note;
 use crate::core::drbd::{Replica, Role};
@@ -15,6 +16,7 @@ use crate::fleet::{LocalStatus, table_faults};
 use crate::host::context::Context;
 use crate::msg;
 use crate::status::dead_hosts::{self, DeadHostJson};
+use crate::status::report::ProblemReport;
 use serde::Serialize;
 use std::collections::HashSet;
 
@@ -25,6 +27,8 @@ struct StatusJson<'a> {
     host: &'a HostName,
     toolstack: &'a str,
     domus: Vec<LocalDomuJson<'a>>,
+    #[serde(flatten)]
+    diagnostics: DiagnosticsJson<'a>,
     /// The errors in migrate-tab.txt.
     faults: Vec<Message>,
     #[serde(rename = "unseen")]
@@ -88,6 +92,7 @@ pub(in crate::status) fn print_local(
     status: &LocalStatus,
     domus: &[Domu<'_>],
     problems: Vec<HostProblem>,
+    all_problems: &ProblemReport,
 ) -> Result<(), Failure> {
     let (here, table) = (&status.fleet.here, &status.host_state.table);
     let faults = table_faults(context.system, &status.host_state, None);
@@ -100,6 +105,7 @@ pub(in crate::status) fn print_local(
             .iter()
             .map(|domu| local_domu(status, domu, &faulty_lines))
             .collect(),
+        diagnostics: DiagnosticsJson::of(all_problems, &here.host),
         faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
         read_errors: &here.read_errors,
         maintenance: here.maintenance.as_deref(),

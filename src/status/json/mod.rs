@@ -8,6 +8,7 @@
 //! In both formats a domU has its state twice. The key `state` has words that belong to the format,
 //! such as `absent`. The key `shown` repeats the table that a person sees, with the words of that.
 
+mod diagnostics;
 mod fleet;
 mod local;
 
