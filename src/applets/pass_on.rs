@@ -2,7 +2,7 @@
 //!
 //! [`GuestVerb`] decides where each domU's part belongs. A host that does not accept commands from
 //! here gets none: the command then runs here, and its refusal says where to type it. No part runs
-//! before all names were found.
+//! before all names were looked up.
 
 use std::cell::LazyCell;
 
@@ -50,8 +50,11 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
         return None;
     }
     let fleet = fleet::ask_all(context, &foreign).ok()?;
-    if let Some(unknown) = fleet::first_unknown_domu(&fleet, &foreign) {
-        // The other commands check all their names first, and then know more to say.
+    // Scripts rely on `start` and `stop` to go on with the other domUs.
+    if !matches!(guest_verb, GuestVerb::Start | GuestVerb::Stop)
+        && let Some(unknown) = fleet::first_unknown_domu(&fleet, &foreign)
+    {
+        // A command that plans its domUs together checks their names itself, and has more to say.
         let is_refused_here = !guest_verb.keeps_order() && foreign.len() == 1;
         if named.domus.len() == 1 || is_refused_here || guest_verb == GuestVerb::Status {
             return None;
@@ -165,7 +168,7 @@ fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus
     let mut to = None;
     let (domus, is_json) = match verb {
         XenMigrateVerb::Start(args) => (args.domus.clone(), false),
-        XenMigrateVerb::Stop(args) => (args.domus.clone(), false),
+        XenMigrateVerb::Stop(args) | XenMigrateVerb::Restart(args) => (args.domus.clone(), false),
         XenMigrateVerb::Migrate(args) => {
             let args = migrate::with_last_word_as_target(context, args);
             to = args.to;

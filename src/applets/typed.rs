@@ -40,7 +40,9 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
         XenMigrateVerb::Reverse(args) if !args.which.json => {
             (CommandIntent::Reverse, args.which.selected_domus([]))
         }
-        XenMigrateVerb::Stop(args) => (CommandIntent::NeedsRunningDomain, args.domus.clone()),
+        XenMigrateVerb::Stop(args) | XenMigrateVerb::Restart(args) => {
+            (CommandIntent::NeedsRunningDomain, args.domus.clone())
+        }
         XenMigrateVerb::Start(args) => (CommandIntent::Start, args.domus.clone()),
         XenMigrateVerb::Recover {
             domu: Some(DomuArgument::Domu(domu)),

@@ -39,6 +39,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Reverse(args) => migrate::reverse(context, args),
         XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
         XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
+        XenMigrateVerb::Restart(args) => lifecycle::restart::run(context, args),
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
         XenMigrateVerb::History(args) => history::run(context, args),
         XenMigrateVerb::Init(args) => init::run(context, args),
@@ -70,8 +71,10 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
 /// away stays in the list of its home. `forget` changes the standbys' lists by itself.
 fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
     match verb {
-        XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
+        XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) | XenMigrateVerb::Restart(_) => true,
         XenMigrateVerb::Init(args) => args.write,
+        // The other hosts learn of it with the list.
+        XenMigrateVerb::Maintenance(args) => args.time.is_some() || args.end,
         // Besides migrating, it runs `recover`, which can end a takeover.
         XenMigrateVerb::Rebalance(args) => !args.dry_run,
         XenMigrateVerb::Failover(args) => {

@@ -1,4 +1,4 @@
-//! The arguments of `stop`, `start`, `forget` and `history`.
+//! The arguments of `stop`, `start`, `restart`, `forget` and `history`.
 
 use crate::cli::common::{Verbosity, domu, host, reason, time};
 use crate::cli::status::ColorOption;
@@ -48,6 +48,14 @@ pub struct StartArgs {
     #[command(flatten)]
     pub verbosity: Verbosity,
 }
+
+pub(crate) const RESTART_HELP: &str = "\
+Applies an edited config. The domU stays on the host where it is running.
+It is shut down only if the checks find that it would start again.
+With the same disks, that also works while its standby is off.
+
+Examples:
+  xen-migrate restart web";
 
 pub(crate) const FORGET_HELP: &str = "\
 Removes its migration state and the copies of its config, on all hosts.

@@ -9,7 +9,7 @@ const XEN_MIGRATE: &[VerbGroup] = &[
         "Migrate:",
         &["migrate", "reverse", "rebalance", "maintenance"],
     ),
-    ("Start and stop:", &["start", "stop", "forget"]),
+    ("Start and stop:", &["start", "stop", "restart", "forget"]),
     ("After a failure:", &["recover", "failover", "power"]),
     ("Set up:", &["init", "setup", "ping"]),
     ("Internal:", &["migrate2"]),

@@ -8,7 +8,8 @@ use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, expected, host, reason, time,
 };
 use crate::cli::lifecycle::{
-    FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
+    FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, RESTART_HELP, START_HELP, STOP_HELP,
+    StartArgs, StopArgs,
 };
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
@@ -252,6 +253,9 @@ pub enum XenMigrateVerb {
     /// Start a domU that is stopped
     #[command(after_help = START_HELP)]
     Start(StartArgs),
+    /// Shut a domU down, and start it from its config
+    #[command(after_help = RESTART_HELP)]
+    Restart(StopArgs),
     /// Remove what the hosts keep of a domU that no longer exists
     #[command(after_help = FORGET_HELP)]
     Forget(ForgetArgs),
@@ -309,6 +313,7 @@ impl XenMigrateVerb {
         Some(match self {
             XenMigrateVerb::Start(_) => GuestVerb::Start,
             XenMigrateVerb::Stop(_) => GuestVerb::Stop,
+            XenMigrateVerb::Restart(_) => GuestVerb::Restart,
             XenMigrateVerb::Migrate(args) if is_by_name(&args.which) && !args.shutdown => {
                 GuestVerb::Migrate {
                     is_cold: args.how.cold,
@@ -565,6 +570,7 @@ mod tests {
             INIT_HELP,
             STOP_HELP,
             START_HELP,
+            RESTART_HELP,
             FORGET_HELP,
             HISTORY_HELP,
             POWER_HELP,

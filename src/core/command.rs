@@ -44,6 +44,7 @@ pub(crate) enum OwnCommand<'a> {
     /// `xen-drbd-auto` with this verb.
     Autostart(&'static str),
     Stop(&'a DomuName),
+    Restart(&'a DomuName),
     Forget(&'a DomuName),
 
     // Migrating.
@@ -144,6 +145,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::ReplaceBlockDrbd => write!(f, "xen-drbd replace-block-drbd"),
             OwnCommand::Start(domu) => write!(f, "xen-migrate start {domu}"),
             OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
+            OwnCommand::Restart(domu) => write!(f, "xen-migrate restart {domu}"),
             OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
             OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
             OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),

@@ -23,6 +23,7 @@ pub(crate) enum Operation {
     Failover,
     Start,
     Stop,
+    Restart,
     Forget,
     ReplaceConfig,
 }
@@ -39,6 +40,7 @@ impl Operation {
             Operation::Failover => "failover",
             Operation::Start => "start",
             Operation::Stop => "stop",
+            Operation::Restart => "restart",
             Operation::Forget => "forget",
             Operation::ReplaceConfig => "replace-config",
         }

@@ -60,6 +60,10 @@ impl LockHolder {
             && verbs.iter().any(|verb| self.purpose.starts_with(verb))
     }
 
+    pub(crate) fn is_restart(&self) -> bool {
+        self.purpose.starts_with("xen-migrate restart ")
+    }
+
     /// Whether the process is a `reverse` or a `recover`. These hold the domU's lock while a peer
     /// works for them, so the lock must not keep out that peer's requests. Released versions write
     /// the same purposes.

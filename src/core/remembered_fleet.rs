@@ -11,7 +11,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::core::advice::Advice;
+use crate::core::file_error::printable;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::msg;
 
 /// The most hosts that are followed. The records of a faulty peer could name any number.
 const MAX_HOSTS: usize = 100;
@@ -30,6 +33,9 @@ struct RememberedHost {
     peers: Vec<HostName>,
     /// The domUs on DRBD that it was running, or had sent away.
     domus: Vec<DomuName>,
+    /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<String>,
 }
 
 impl RememberedFleet {
@@ -48,13 +54,26 @@ impl RememberedFleet {
         domus.sort();
         let record = self.0.entry(host.clone()).or_default();
         if record.peers != peers || record.domus != domus {
-            let serial = record.serial.saturating_add(1);
-            *record = RememberedHost {
-                serial,
-                peers,
-                domus,
-            };
+            record.serial = record.serial.saturating_add(1);
+            record.peers = peers;
+            record.domus = domus;
         }
+    }
+
+    pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
+        let record = self.0.entry(host.clone()).or_default();
+        if record.maintenance != maintenance {
+            record.serial = record.serial.saturating_add(1);
+            record.maintenance = maintenance;
+        }
+    }
+
+    /// Tells of the maintenance in which a host was last seen, which may be why it is silent.
+    pub(crate) fn maintenance_remark(&self, host: &HostName) -> Option<Advice> {
+        let state = self
+            .records_of(host)
+            .find_map(|record| record.maintenance.as_ref())?;
+        Some(Advice::Do(msg!("It was last seen {}.", printable(state))))
     }
 
     /// Takes the newer records of another host.

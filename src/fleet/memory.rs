@@ -11,7 +11,7 @@ use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
-use crate::host::store::remembered_fleet;
+use crate::host::store::{maintenance, remembered_fleet};
 use crate::system::System;
 
 /// Takes the records that a peer has `told`, and then corrects that of this host.
@@ -30,6 +30,7 @@ pub(crate) fn remember_this_host(
                 &host_state.status_file.state_entries,
             );
             remembered.note(&host_state.host, inventory::peers(host_state), domus);
+            remembered.note_maintenance(&host_state.host, maintenance::description(system));
         }
     })
 }
@@ -48,6 +49,7 @@ pub(super) fn remember_answers(system: &dyn System, fleet: &mut Fleet) {
                 &inventory.state_entries,
             );
             remembered.note(&inventory.host, inventory.peers.clone(), domus);
+            remembered.note_maintenance(&inventory.host, inventory.maintenance.clone());
         }
     });
     fleet.here.remembered = remembered;

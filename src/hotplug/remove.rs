@@ -48,6 +48,9 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);
         return reservation::make(context, &resource, reserved);
     }
+    if resource.is_kept_for_restart() {
+        return Ok(());
+    }
     // The resource stays Primary while another disk on it is expected to be attached again.
     let reservations = reservation::read(system, resource.name());
     if reservations.iter().any(|other| other.is_valid(system)) {

@@ -122,6 +122,13 @@ impl<'a> LockedResource<'a> {
         lock_holder.is_some().then(|| domu.clone())
     }
 
+    /// Whether `xen-migrate restart` keeps the resource Primary for the next domain of its domU.
+    pub(super) fn is_kept_for_restart(&self) -> bool {
+        self.domu_being_started()
+            .and_then(|domu| self.system.lock_holder(&domu_lock::lock_name(&domu)))
+            .is_some_and(|holder| holder.is_restart())
+    }
+
     /// Promotes the resource and reads its state again. It does without `drbdadm`, which would read
     /// all of drbd.conf.
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {

@@ -1,11 +1,12 @@
-//! Everyday changes of a domU other than a migration: `stop`, `start`, `forget` and a new
-//! config. [`crate::core::lifecycle`] decides, and the modules here act.
+//! Everyday changes of a domU other than a migration: `stop`, `start`, `restart`, `forget` and a
+//! new config. [`crate::core::lifecycle`] decides, and the modules here act.
 //!
 //! This file has what they share, above all [`LockedDomu`], which locks a domU and inspects it.
 
 pub(crate) mod forget;
 pub(crate) mod marks;
 pub(crate) mod replace_config;
+pub(crate) mod restart;
 pub(crate) mod serve;
 pub(crate) mod start;
 pub(crate) mod stop;

@@ -126,7 +126,10 @@ fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
 
 /// Takes back a `stop`, by saving a newer stop mark on the domU's hosts. Warns of those that have
 /// not got it.
-fn record_that_it_should_run(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
+pub(super) fn record_that_it_should_run(
+    context: Context<'_>,
+    domu: &Domu<'_>,
+) -> CommandResult<()> {
     // Who has typed this `start`, when and why.
     let command = placement::stop_or_start_command(context, domu.here().host);
     let change = changes(domu, PlacementEvent::Started(&command));

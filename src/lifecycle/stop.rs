@@ -5,7 +5,7 @@
 //! if this host is the domU's home.
 
 use crate::cli::lifecycle::StopArgs;
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -18,15 +18,22 @@ use crate::core::migration::describe_unfinished;
 use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::start::{Decision, StartCause};
 use crate::core::storage::DiskKind;
 use crate::core::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
+use crate::host::observe::inspect::host_state;
 use crate::host::placement;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::marks::{self, MarkingCommand};
 use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy};
 use crate::migration::{self, session};
+use crate::start::inquiry::StartInquiry;
+use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 use crate::{fleet, msg};
 use std::time::Duration;
 
@@ -89,9 +96,49 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
                 runner.host
             ));
+        } else if domu.current_host().is_some() {
+            // The gate would object to this command's own lock.
+            drop(locked);
+            if let Some(why) = obstacle_to_next_start(context, &domu) {
+                let text = msg!(
+                    "Warning: {} could not be started again now: {}",
+                    name,
+                    why.what
+                );
+                context
+                    .console
+                    .print_with_advice(To::Warning, &text, &why.advice, ADVICE_INDENT);
+            }
         }
     }
     Ok(Exit::Done)
+}
+
+/// Why `start` would be refused or fail on this host, now that the domU is down.
+fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note> {
+    let system = context.system;
+    let config = domu.here().snapshot?.config.found()?;
+    let boot_obstacle = config
+        .requirements
+        .as_ref()
+        .and_then(|it| it.obstacle.as_ref());
+    if let Some(why) = config.read_error.as_ref().or(boot_obstacle) {
+        return Some(Message::plain(why).into());
+    }
+    let host_state = host_state(system, context.toolstack).ok()?;
+    let wanted = WantedStart {
+        planned: &autostart_files::plan_start_of_found(system, &host_state, config).ok()?,
+        cause: StartCause::Operator,
+        trust_quorum: false,
+    };
+    let others = domu.on_other_answering_hosts().iter();
+    let answered: Vec<HostName> = others.map(|on_host| on_host.host.clone()).collect();
+    let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(&answered);
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
+        Decision::Wait(why) => Some(why),
+        _ => None,
+    }
 }
 
 /// Saves the stop mark on all hosts, and warns of those that have missed it. Fails if a write that
@@ -125,7 +172,7 @@ fn has_one_host_disk(here: &DomuSnapshot) -> bool {
 }
 
 /// Refuses unless it is known where the domU is, and this host may stop it.
-fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
+pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
     let with_domain = domu
         .hosts

@@ -149,7 +149,7 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
             && is_selected(host, only)
             && !fleet.has_answered(host)
         {
-            let mut advice = Vec::new();
+            let mut advice = Vec::from_iter(fleet.here.remembered.maintenance_remark(host));
             let mut domus = fleet.here.remembered.domus_on(host);
             // Those that it had sent away may be seen elsewhere.
             domus.retain(|domu| fleet.domu(domu).current_host().is_none());
@@ -225,7 +225,10 @@ pub(super) fn problems<'a>(
         }
     }
     for (host, no_answer) in fleet.unanswered_hosts() {
-        let note = missing.note(host, no_answer);
+        let mut note = missing.note(host, no_answer);
+        if let Some(remark) = fleet.here.remembered.maintenance_remark(host) {
+            note.advice.insert(0, remark);
+        }
         if no_answer.is_silence() && fleet.witness_that_reaches(host).is_some() {
             report.add_cut_off_host(host, note);
         } else {

@@ -15,6 +15,7 @@ use crate::core::status_file::{MigrationState, StateEntry};
 pub(crate) enum GuestVerb {
     Start,
     Stop,
+    Restart,
     Migrate { is_cold: bool },
     Reverse,
     Check,
@@ -57,7 +58,7 @@ impl GuestVerb {
         let has_left = matches!(entry.state, MigrationState::Away | MigrationState::Passed);
         Some(match self {
             _ if entry.is_unfinished() => true,
-            GuestVerb::Reverse => entry.state != MigrationState::Visiting,
+            GuestVerb::Reverse | GuestVerb::Restart => entry.state != MigrationState::Visiting,
             // Repeating the `migrate` that has sent it away is a success here. With a target, only
             // the other hosts can tell whether the domU is still there.
             GuestVerb::Migrate { .. } if has_left => to.is_none(),
@@ -69,6 +70,8 @@ impl GuestVerb {
     /// Whether the command acts here, if the files do not settle that.
     pub(crate) fn acts_here_by(self, traces: LocalTraces) -> bool {
         match self {
+            // It goes by way of the home, whose config may have been edited.
+            GuestVerb::Restart => false,
             _ if traces.has_domain => true,
             // A standby may start a domU.
             GuestVerb::Start => traces.is_known,
@@ -117,7 +120,10 @@ impl GuestVerb {
 
     /// Whether the domUs are taken one after the other, in the order in which they were named.
     pub(crate) fn keeps_order(self) -> bool {
-        matches!(self, GuestVerb::Start | GuestVerb::Stop)
+        matches!(
+            self,
+            GuestVerb::Start | GuestVerb::Stop | GuestVerb::Restart
+        )
     }
 
     fn intent(self, domu: &Domu<'_>, to: Option<&HostName>) -> CommandIntent {
@@ -133,15 +139,17 @@ impl GuestVerb {
                 CommandIntent::NeedsRunningDomain
             }
             GuestVerb::Reverse => CommandIntent::Reverse,
-            GuestVerb::Check | GuestVerb::History | GuestVerb::Recover => {
+            GuestVerb::Check | GuestVerb::History | GuestVerb::Recover | GuestVerb::Restart => {
                 CommandIntent::NeedsTableEntry
             }
         }
     }
 
-    fn can_be_passed_to(self, release: Release) -> bool {
-        !matches!(self, GuestVerb::Status | GuestVerb::Recover)
-            || release.supports(Ability::MorePassedCommands)
+    pub(crate) fn can_be_passed_to(self, release: Release) -> bool {
+        !matches!(
+            self,
+            GuestVerb::Status | GuestVerb::Recover | GuestVerb::Restart
+        ) || release.supports(Ability::MorePassedCommands)
     }
 }
 

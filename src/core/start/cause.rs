@@ -27,6 +27,10 @@ pub enum StartCause {
     ColdArrival,
     /// This host is the source of a cold move that has failed after the shutdown.
     ColdRollback,
+    /// `xen-migrate restart` has shut the domU down here, and released its disks.
+    Restart,
+    /// The same, but the domU keeps its disks, which have stayed Primary as in its own reboot.
+    Reboot,
 }
 
 impl StartCause {
@@ -47,21 +51,26 @@ impl StartCause {
         matches!(self, Self::ColdArrival | Self::ColdRollback)
     }
 
+    /// Whether the command that asks for the start has shut the domU down itself.
+    fn follows_own_shutdown(self) -> bool {
+        self.is_cold_move() || matches!(self, Self::Restart | Self::Reboot)
+    }
+
     /// Whether an earlier `stop` forbids this start. It forbids the automatic starts, because
     /// nobody has asked to undo the `stop`. `failover ALL` leaves out such domUs when it selects.
     pub(crate) fn is_blocked_by_stop_mark(self) -> bool {
         matches!(self, Self::Boot | Self::DaemonRetry)
     }
 
-    /// Whether a maintenance forbids the start. A failover and a cold move are allowed, because
-    /// their domU was running until a moment ago.
+    /// Whether a maintenance forbids the start. A failover, a cold move and a restart are allowed,
+    /// because their domU was running until a moment ago.
     pub(crate) fn is_blocked_by_maintenance(self) -> bool {
-        !self.is_failover() && !self.is_cold_move()
+        !self.is_failover() && !self.follows_own_shutdown()
     }
 
-    /// Whether SIGINT and SIGTERM may end the start. In a cold move they may not, because this
-    /// command has shut the domU down, and must not leave it off.
+    /// Whether SIGINT and SIGTERM may end the start. A command that has shut the domU down must
+    /// not leave it off.
     pub(crate) fn can_be_cancelled(self) -> bool {
-        !self.is_cold_move()
+        !self.follows_own_shutdown()
     }
 }

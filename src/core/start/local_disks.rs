@@ -40,6 +40,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         }
         // Pacemaker has chosen this host for the domU.
         StartCause::Cluster | StartCause::ClusterWithOutdatedPeers | StartCause::Fenced => None,
+        // The domU has just run here.
+        StartCause::Restart | StartCause::Reboot => None,
         // A person has chosen it.
         StartCause::Hotplug | StartCause::Failover => None,
         // A cold move has already examined the disks, in the check `disks` before the migration.

@@ -17,6 +17,7 @@ mod idle_peer;
 pub(crate) mod local_disks;
 pub mod outlived;
 mod replicas;
+pub(crate) mod restart;
 pub mod shared;
 mod visit;
 

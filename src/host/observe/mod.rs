@@ -21,7 +21,7 @@ pub(crate) mod generations;
 mod guest_shutdown;
 mod health;
 pub(crate) mod hostname;
-mod hotplug_script;
+pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod login_sessions;

@@ -18,9 +18,11 @@
 //!
 //! This file has the order of the checks. `facts.rs` has their input, and `state_file.rs` and
 //! `read_only.rs` have the rules for a state entry and for a disk that the domU only reads.
+//! `reboot.rs` has the one start that needs no claim.
 
 mod facts;
 mod read_only;
+mod reboot;
 mod state_file;
 
 pub use self::facts::{PeerAnswers, StartFacts};
@@ -88,6 +90,9 @@ type ExclusiveReplicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here.
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    if let Some(permit) = reboot::permit(facts) {
+        return Ok(permit);
+    }
     let permit = check_all_but_shared_answers(facts)?;
     // On a shared resource DRBD cannot keep a domU from running twice, so every other host of the
     // resource must say that it does not have the domU. `xl create` asks nobody.

@@ -1,0 +1,46 @@
+//! The gate's rule for a `restart` in which the domU keeps its disks.
+//!
+//! Their resources have stayed Primary here, and the domU's lock was held throughout. So no other
+//! host has had a chance to start it that it did not have while the guest ran. As in the guest's
+//! own reboot, no peer has to be present, and nothing is promoted.
+
+use super::{Permit, StartFacts, read_only};
+use crate::core::drbd::Role;
+use crate::core::names::ResourceName;
+use crate::core::start::StartCause;
+use crate::core::storage::{all_resources_of, own_resources_of, why_unmanaged};
+use crate::msg;
+
+/// `None`: this is no such start, or a disk was not kept after all. The usual checks decide then.
+pub(super) fn permit(facts: &StartFacts<'_>) -> Option<Permit> {
+    let is_primary = |name: &ResourceName| {
+        facts
+            .replica(name)
+            .is_some_and(|it| it.role == Role::Primary)
+    };
+    let is_used_elsewhere = |name: &ResourceName| {
+        facts.replica(name).is_some_and(|it| it.peer_is_primary())
+            && !read_only::is_open_to_other_guests(facts, name)
+    };
+    let is_reboot = facts.cause == StartCause::Reboot
+        && facts.domains.is_empty()
+        && facts.lock_holder.is_none()
+        && why_unmanaged(facts.disks).is_none()
+        && all_resources_of(facts.disks).into_iter().all(is_primary)
+        && !own_resources_of(facts.disks)
+            .into_iter()
+            .any(is_used_elsewhere)
+        && facts
+            .answers
+            .snapshots
+            .iter()
+            .all(|there| there.domains.is_empty());
+    is_reboot.then(|| Permit {
+        cause: facts.cause,
+        proofs: Vec::new(),
+        shared_proofs: Vec::new(),
+        dead_peers: Vec::new(),
+        doubts: Vec::new(),
+        evidence: msg!("its disks have stayed Primary here"),
+    })
+}

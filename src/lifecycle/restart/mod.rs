@@ -1,0 +1,278 @@
+//! `xen-migrate restart DOMU`: shuts the guest down, and starts it from its config on the same host.
+//!
+//! The command goes to the domU's home first, which sends an edited config to the host that runs
+//! the domU, and passes the command there. That host makes sure that the start would be permitted
+//! before it touches the guest, and holds the domU's lock until the guest runs again.
+
+mod kept_disks;
+
+use std::slice;
+use std::time::Duration;
+
+use super::{LockedDomu, stop};
+use crate::cli::lifecycle::StopArgs;
+use crate::core::advice::Note;
+use crate::core::autostart::boot_state::StartOutcome;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Role;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::history::Operation;
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::DomuName;
+use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
+use crate::core::right_host::GuestVerb;
+use crate::core::start::StartCause;
+use crate::core::start::restart::{cause, config_obstacle, differing_config};
+use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
+use crate::host::context::Context;
+use crate::host::observe::hotplug_script;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files;
+use crate::host::store::history::HistoryRecorder;
+use crate::start::inquiry::StartInquiry;
+use crate::start::procedure::Starter;
+use crate::start::single;
+use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
+use crate::{fleet, migration, msg, standby};
+use kept_disks::KeptDisks;
+
+pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
+    let context = Context {
+        reason: args.reason.as_deref(),
+        ..context
+    };
+    super::for_each_domu(context, &args.domus, args.verbosity, &|context, name| {
+        let fleet = fleet::ask_all(context, slice::from_ref(name))?;
+        let domu = fleet.domu(name);
+        match domu.current_host() {
+            Some(runner) if *runner.host != fleet.here.host => {
+                pass_to(context, &fleet, runner, name, args)
+            }
+            _ => restart_here(
+                context,
+                &fleet,
+                name,
+                args.timeout.unwrap_or(DEFAULT_TIMEOUT),
+            ),
+        }
+    })
+}
+
+fn pass_to(
+    context: Context<'_>,
+    fleet: &Fleet,
+    runner: &DomuOnHost<'_>,
+    name: &DomuName,
+    args: &StopArgs,
+) -> CommandResult {
+    let host = runner.host;
+    if !GuestVerb::Restart.can_be_passed_to(runner.release) {
+        let why = msg!("it is running on {}, which has an older xen-migrate", host);
+        return Err(refused(name, why.into()));
+    }
+    standby::send::sync_after_command(context);
+    if !fleet.accepts_commands(host) {
+        let there = OwnCommand::Restart(name).as_fix().on(host);
+        return Err(refused(
+            name,
+            Note::new(msg!("it is running on {}", host), [there]),
+        ));
+    }
+    let mut words = vec!["restart".to_string(), name.to_string()];
+    words.extend(
+        args.reason
+            .iter()
+            .map(|reason| format!("--reason={reason}")),
+    );
+    words.extend(
+        args.timeout
+            .map(|time| format!("--timeout={}s", time.as_secs())),
+    );
+    words.extend(args.verbosity.quiet.then(|| "--quiet".to_string()));
+    words.extend(args.verbosity.verbose.then(|| "--verbose".to_string()));
+    fleet::pass_command(
+        context,
+        &fleet.here.host,
+        fleet.contact_name_of(host),
+        words,
+    )
+}
+
+/// `overview` is what the hosts have shown before the domU was locked.
+fn restart_here(
+    context: Context<'_>,
+    overview: &Fleet,
+    name: &DomuName,
+    timeout: Duration,
+) -> CommandResult {
+    let locked = LockedDomu::lock_known_and_not_migrating(context, name, "restart")?;
+    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+    let (domu, us) = (fleet.domu(name), &fleet.here.host);
+    stop::check_may_stop(&domu)?;
+    if domu.here().running_domain().is_none() {
+        let start = OwnCommand::Start(name).as_fix_if(msg!("it should run"));
+        return Err(refused(
+            name,
+            Note::new(msg!("{} is not running on {}", name, us), [start]),
+        ));
+    }
+    let planned = &single::find_config(context, &locked.host_state, name)?;
+    check_config_is_current(context, &locked, &domu)?;
+    let has_our_script = hotplug_script::is_from_xen_drbd(context.system) == Some(true);
+    let wanted = WantedStart {
+        planned,
+        cause: cause(&locked.here, &planned.disks, has_our_script),
+        trust_quorum: false,
+    };
+    let obstacle = config_obstacle(overview, &locked.here);
+    if let Some(why) = obstacle.or_else(|| foreseen_refusal(context, &locked, wanted)) {
+        return Err(refused(name, why));
+    }
+    migration::fail_if_cancelled(context)?;
+
+    let recording = HistoryRecorder::begin(context, Operation::Restart, name).with_target(us);
+    context.warn(msg!("Shutting down {} on {} ...", name, us));
+    recording.end_with(shut_down_and_start(context, &locked, wanted, timeout))?;
+    context.out(msg!("{} is now running on {}.", name, us));
+    if domu.is_kept_off() {
+        super::start::record_that_it_should_run(context, &domu)?;
+    }
+    Ok(Exit::Done)
+}
+
+/// Refuses a copy that lacks an edit at the home. The operator's own file may differ on purpose.
+fn check_config_is_current(
+    context: Context<'_>,
+    locked: &LockedDomu,
+    domu: &Domu<'_>,
+) -> CommandResult<()> {
+    let Some(note) = differing_config(domu) else {
+        return Ok(());
+    };
+    if locked
+        .here
+        .config
+        .found()
+        .is_some_and(|config| config.is_copy())
+    {
+        return Err(refused(&domu.name, note));
+    }
+    let text = msg!("Warning: {}", note.what);
+    context
+        .console
+        .print_with_advice(To::Warning, &text, &note.advice, ADVICE_INDENT);
+    Ok(())
+}
+
+/// Asks the gate about this host as it will be after the shutdown.
+fn foreseen_refusal(
+    context: Context<'_>,
+    locked: &LockedDomu,
+    wanted: WantedStart<'_>,
+) -> Option<Note> {
+    let (system, here, planned) = (context.system, &locked.here, wanted.planned);
+    let mut after = locked.host_state.clone();
+    after
+        .domains
+        .retain(|domain| domain.name != here.domu.as_str());
+    if wanted.cause == StartCause::Restart {
+        // A new disk may be that of a domU which is down, and then DRBD does not object.
+        if let Some(why) =
+            after.why_disks_are_foreign(system, &here.domu, &planned.path, &planned.disks)
+        {
+            return Some(why.into());
+        }
+        for replica in &mut after.drbd.replicas {
+            let mut of_others = here.resources_used_by_others.iter();
+            if here.replica(&replica.resource).is_some()
+                && !of_others.any(|(used, _)| *used == replica.resource)
+            {
+                replica.role = Role::Secondary;
+            }
+        }
+    }
+    let answers =
+        StartInquiry::new(system, &after).ask_under_lock(system, &after, planned, wanted.cause);
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    let receiver = None;
+    let refusal = wanted
+        .request_permit(system, &after, &boot_state, receiver, &answers)
+        .err()?;
+    // The gate's advice is for a domU that is down.
+    Some(msg!("would not start again: {}", refusal.evidence().what).into())
+}
+
+fn shut_down_and_start(
+    context: Context<'_>,
+    locked: &LockedDomu,
+    wanted: WantedStart<'_>,
+    timeout: Duration,
+) -> CommandResult {
+    let (here, name) = (&locked.here, &locked.here.domu);
+    let start = OwnCommand::Start(name);
+    let still_running = |why: Message| {
+        failed(msg!(
+            "{} may still be running on {}: {}",
+            name,
+            here.host,
+            why
+        ))
+        .with_advice(start.as_fix_if(msg!("it ends after all")))
+    };
+    let started = if wanted.cause == StartCause::Reboot {
+        let kept = KeptDisks::keep(context, here)?;
+        let ended = shut_down_guest(context, here, timeout, OnSignal::KeepWaiting);
+        let started = ended.map(|_| start_again(context, locked, wanted));
+        kept.end();
+        let started = started.map_err(still_running)?;
+        if started.is_err()
+            && let Err(why) = release_disks(context, here)
+        {
+            context.warn(msg!("Warning: {}", why));
+        }
+        started
+    } else {
+        shut_down(context, here, timeout, OnSignal::KeepWaiting).map_err(still_running)?;
+        start_again(context, locked, wanted)
+    };
+    started.map_err(|why| {
+        failed(msg!(
+            "{} was shut down, and has not started again: {}",
+            name,
+            why
+        ))
+        .with_advice(start.as_fix_if(msg!("that is corrected")))
+    })?;
+    Ok(Exit::Done)
+}
+
+fn start_again(
+    context: Context<'_>,
+    locked: &LockedDomu,
+    wanted: WantedStart<'_>,
+) -> Result<(), Message> {
+    let mut starter =
+        Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
+    let inquiry = &mut StartInquiry::new(context.system, &locked.host_state);
+    let check = starter.check(&locked.host_state, wanted, inquiry)?;
+    let claim = starter.claim(check);
+    let result = starter.finish(wanted, claim);
+    if let Some(why) = result.save_error {
+        context.warn(msg!("Warning: {}", why));
+    }
+    match result.outcome {
+        StartOutcome::Started(_) => Ok(()),
+        other => Err(other.evidence().to_message()),
+    }
+}
+
+fn refused(name: &DomuName, why: Note) -> Failure {
+    let text = msg!(
+        "{} was not restarted (no changes made):\n  {}",
+        name,
+        why.what
+    );
+    Failure::of_note(Exit::Refused, Note::new(text, why.advice))
+}
