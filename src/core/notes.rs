@@ -25,6 +25,10 @@ pub struct DomuNotes {
     /// they hold its data, and later starts may use them although this is not its home.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_accepted_local_disks: bool,
+    /// `start` has started the domU here, although its home is another host. It boots here like a
+    /// visitor, until it is stopped or runs elsewhere.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_started_as_standby: bool,
     /// What failovers have left behind: at most one note for each resource and dead host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<AbandonedData>,

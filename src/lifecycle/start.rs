@@ -18,6 +18,7 @@ use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::placement;
+use crate::host::store::domu_lists;
 use crate::lifecycle::LockedDomu;
 use crate::lifecycle::marks::{self, MarkingCommand};
 use crate::standby;
@@ -60,6 +61,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         // The start takes the lock itself, and decides again under it.
         drop(locked);
         start_here(context, &domu)?;
+        placement::record(context, &domu, PlacementEvent::CreatedHere);
         warn_if_not_at_home(context, &domu);
         // It may be the same system, and this host's config be out of date.
         for namesake in &domu.namesakes {
@@ -171,8 +173,12 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
         return;
     }
     let mut text = msg!("Warning: the home of {} is {}.", name, home);
-    // At boot, a host starts the domUs of its config folder, and those that it has taken over.
-    if !here.has_config_for_boot && !is_taken_over {
+    // At boot, a host starts the domUs of its config folder, those that it has taken over, and
+    // those that start at boot by the lists of their homes.
+    let lists = domu_lists::all_received(context.system);
+    let mut listed = lists.values().filter_map(|list| list.current_record(name));
+    let starts_at_home = listed.any(|listed| listed.is_from_home() && listed.starts_at_boot);
+    if !here.has_config_for_boot && !is_taken_over && !starts_at_home {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
     // The advice is to type `reverse` on the home. If the home has answered that it is in

@@ -17,7 +17,9 @@ use crate::core::status_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::host::placement::{has_takeover, record, save_or_warn, warn_of_unsaved_takeover};
+use crate::host::placement::{
+    end_starts_as_standby, has_takeover, record, save_or_warn, warn_of_unsaved_takeover,
+};
 use crate::host::store::domu_lists;
 use crate::migration::session::Session;
 use crate::msg;
@@ -54,6 +56,14 @@ pub(super) fn record_outcome(
         | Outcome::RunsNowhere(_)
         | Outcome::Undecided(_) => return false,
     };
+    if *host != here.host
+        && here
+            .notes
+            .as_ref()
+            .is_some_and(|notes| notes.is_started_as_standby)
+    {
+        end_starts_as_standby(session.context.system, |domu| *domu == here.domu);
+    }
     if here.takeover().is_some() || there.takeover().is_some() {
         // The takeover ends if the domU has reached its home, and the config on a host is part of
         // the proof that it is the home. The snapshot after an arrival lacks the config, so a full

@@ -24,6 +24,7 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
+use crate::host::placement::end_starts_as_standby;
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
@@ -100,6 +101,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if standbys.is_empty() {
         return domu_lists::save_own(system, &own);
     }
+    end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
     let (list, texts) = own_list::build(system, &host_state, &own.list)?;
     own.list = list;
     // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide

@@ -12,12 +12,13 @@
 //! stopped on purpose. The *runner* of a domU is the host on which it runs.
 
 use crate::core::dead_host::DeadHost;
-use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::placement::is_home_dead;
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -161,15 +162,8 @@ impl Declaration {
     /// boot. If it is unclear whether the home is dead, the operator is warned instead.
     fn take_over_running_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, runner: &DomuOnHost<'_>) {
         let config = config_on(fleet, runner.host, &domu.name);
-        let has_config_in =
-            |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
-        let is_home_dead = match domu.home() {
-            Some(home) => has_host(&self.hosts, home),
-            // Nothing names the home. But a copy of the config was sent by a home, so the domU is
-            // not the runner's own.
-            None => has_config_in(CONFIG_COPIES_FOLDER),
-        };
-        if is_home_dead {
+        let path = config.map(|config| config.path.as_str());
+        if is_home_dead(domu.home(), path, &self.hosts) {
             self.takeovers
                 .push(takeover_if_needed(domu, runner.host, &self.hosts));
             return;
@@ -179,7 +173,8 @@ impl Declaration {
         let may_home_be_dead =
             domu.home().is_none() && has_replica_on_dead_host(runner, &self.hosts);
         // A host starts at boot what it has taken over, and what is in its boot folder.
-        let starts_at_boot = domu.is_taken_over() || has_config_in(BOOT_FOLDER);
+        let starts_at_boot =
+            domu.is_taken_over() || path.is_some_and(|path| path.starts_with(BOOT_FOLDER));
         if may_home_be_dead && !starts_at_boot {
             self.domus_without_autostart.push(domu.name.clone());
         }

@@ -9,7 +9,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::domu_list::ListedDomu;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
-use crate::core::placement::Placement;
+use crate::core::placement::{Placement, runner_passes_for_home};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
@@ -95,11 +95,10 @@ fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
     }
 }
 
-/// The home of the guest that these hosts have. If no file names one, it is a host that runs the
-/// guest and starts it at boot: a guest that never migrates needs no table entry.
+/// The home of the guest that these hosts have, or a guess if no file names one.
 fn home_by(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
     let is_own = |on: &&DomuOnHost<'_>| {
-        on.has_config_for_boot && on.domain().is_some() && on.takeover.is_none()
+        on.domain().is_some() && runner_passes_for_home(&on.records(), on.has_config_for_boot)
     };
     home_by_files(hosts).or_else(|| hosts.iter().find(is_own).map(|on| on.host.clone()))
 }

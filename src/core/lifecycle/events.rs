@@ -31,6 +31,8 @@ pub(crate) enum PlacementEvent<'a> {
     Starting,
     /// An operator has started the domU by its name, with `start` or `failover`.
     Started(&'a OperatorCommand),
+    /// `start` has created the domU on this host, which may be only its standby.
+    CreatedHere,
     /// Another host has told this one of a `stop` or `start`.
     MarkReceived(&'a StopMark),
     /// The hosts were asked, and some may have missed a `stop` or `start`.
@@ -68,6 +70,8 @@ pub(crate) enum PlacementWrite {
     /// Note that the host keeps the domU in place of its home.
     TakeOver(Takeover),
     EndTakeover,
+    /// Note that the domU was started on the host, which is only its standby.
+    StartedAsStandby,
     /// Note that the domU has run on the disks that the host has outside DRBD. They hold its data
     /// now, so later starts may use them although this is not its home.
     AcceptLocalDisks,
@@ -102,6 +106,7 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
         PlacementEvent::Ended => writes_after_end(domu),
         PlacementEvent::Starting => writes_before_start(domu),
         PlacementEvent::Started(command) => writes_after_start(domu, command),
+        PlacementEvent::CreatedHere => writes_after_start_on_standby(domu),
         PlacementEvent::MarkReceived(mark) => writes_for_received_mark(domu, mark),
         PlacementEvent::MarksCompared => writes_for_missed_mark(domu),
         PlacementEvent::RunsOn { host, lost_hosts } => writes_for_new_host(domu, host, lost_hosts),
@@ -242,6 +247,17 @@ fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWri
     }
 }
 
+/// The write for a domU of another home, if neither a visit nor a takeover says that it is here.
+fn writes_after_start_on_standby(domu: &Domu<'_>) -> Vec<HostWrite> {
+    let here = domu.here();
+    let has_other_home = domu.home().is_some_and(|home| !home.same_host(here.host));
+    if has_other_home && here.state_entry.is_none() && !domu.is_taken_over() {
+        vec![optional_write(domu, here, PlacementWrite::StartedAsStandby)]
+    } else {
+        Vec::new()
+    }
+}
+
 /// The writes for a mark that another host has sent. If the newest mark is a `stop`, a visit that
 /// is over ends, too.
 fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
@@ -293,7 +309,7 @@ fn writes_for_new_host(
         &runner.records(),
         lost_hosts,
         domu.home(),
-        guess_home(domu, runner),
+        &silent_hosts_with_all_disks(domu, runner),
     );
     let mut writes = Vec::new();
     if let Some(new) = needed.as_ref().filter(|new| runner.takeover != Some(new)) {
@@ -400,9 +416,7 @@ fn required_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWri
     }
 }
 
-/// The home of a domU for which no file names one. No host that has answered claims the domU. So if
-/// exactly one host with all of its disks has not answered, that is taken for the home.
-fn guess_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<HostName> {
+fn silent_hosts_with_all_disks(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for link in runner.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
@@ -412,5 +426,5 @@ fn guess_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<HostName> {
             }
         }
     }
-    if hosts.len() == 1 { hosts.pop() } else { None }
+    hosts
 }

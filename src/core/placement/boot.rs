@@ -4,7 +4,7 @@
 //! A host starts the domUs whose configs are in its *boot folder*, `/etc/xen/drbd-auto`, and those
 //! that it has taken over. In two more cases it follows the list that another host has sent it:
 //!
-//! * A visitor starts at boot if it does so at its home.
+//! * A visitor starts at boot if it does so at its home. So does a domU that was started here.
 //! * The operator gives a domU a new home by moving its table entry to another host, and need not
 //!   move the config. The new home then *inherits* the start at boot from the former home.
 //!
@@ -27,9 +27,10 @@ pub(super) struct StartAtBoot {
 /// Whether the domU starts at boot here, and under which file name. A visitor follows the list of
 /// its home, and a new home may follow that of the former one.
 pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> StartAtBoot {
-    let followed = match whereabouts {
-        Whereabouts::Visitor => listed_by_home(here),
-        _ => inherited_from_former_home(here, whereabouts),
+    let followed = if is_here_for_its_home(here, whereabouts) {
+        listed_by_home(here)
+    } else {
+        inherited_from_former_home(here, whereabouts)
     };
     let config_file_name = match followed {
         Some(listed) => Some(listed.config_file_name.as_str()),
@@ -56,11 +57,20 @@ fn at_boot(
     if !followed.is_some_and(|listed| listed.starts_at_boot) {
         return AtBoot::No;
     }
-    if whereabouts == Whereabouts::Visitor {
+    if is_here_for_its_home(here, whereabouts) {
         AtBoot::IfStillVisiting
     } else {
         // The list is that of the former home, and this host is the new one.
         AtBoot::Yes
+    }
+}
+
+/// Whether a migration or a `start` has brought the domU of another host here.
+fn is_here_for_its_home(here: &HostRecords<'_>, whereabouts: Whereabouts) -> bool {
+    match whereabouts {
+        Whereabouts::Visitor => true,
+        Whereabouts::Unmoved => here.is_started_as_standby && !here.has_own_entry(),
+        Whereabouts::Away | Whereabouts::PassingThrough => false,
     }
 }
 

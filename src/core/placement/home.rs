@@ -10,6 +10,8 @@
 //! | does its table confirm that | [`HostRecords::is_home_by_table`] | what a guessed home must not cause |
 //! | which home is recorded when it migrates | [`home_in_migration`] | the state files |
 //!
+//! `guess.rs` has what stands in if no file names a home.
+//!
 //! `takeover.rs` asks for more before it ends a takeover, because a replaced host has the name of
 //! the home and none of its files.
 

@@ -9,12 +9,14 @@
 //! these changes.
 
 mod boot;
+mod guess;
 mod home;
 mod records;
 mod takeover;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use guess::{is_home_dead, runner_passes_for_home};
 pub use home::Home;
 pub(crate) use home::{home_in_migration, is_own_entry};
 pub(crate) use records::HostRecords;
@@ -82,8 +84,8 @@ pub enum DesiredState {
 pub enum AtBoot {
     No,
     Yes,
-    /// The domU starts only because it is visiting. The visit may have ended while this host was
-    /// down, so the home has to confirm it.
+    /// The domU starts only because it is visiting, or was started here for its home. That may have
+    /// ended while this host was down, so the home has to confirm it.
     IfStillVisiting,
 }
 

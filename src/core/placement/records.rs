@@ -20,6 +20,8 @@ pub(crate) struct HostRecords<'a> {
     /// The config file from which the host would start the domU.
     pub config_path: Option<&'a str>,
     pub takeover: Option<&'a Takeover>,
+    /// `start` has started the domU on the host, although its home is another.
+    pub is_started_as_standby: bool,
     /// The domU also has disks outside DRBD, and since its takeover it has run on those that this
     /// host has.
     pub has_accepted_local_disks: bool,
@@ -46,6 +48,7 @@ impl<'a> HostRecords<'a> {
             state_entry: None,
             config_path: None,
             takeover: None,
+            is_started_as_standby: false,
             has_accepted_local_disks: false,
             ignores_disks: false,
             stop_mark: None,

@@ -12,19 +12,20 @@
 //! proves to be the home.
 
 use super::HostRecords;
+use super::guess::sole_silent_host;
 use super::home::{homes_by_table, homes_named_by_takeovers};
 use crate::core::names::{HostName, has_host};
 use crate::core::notes::Takeover;
 use crate::core::status_file::MigrationState;
 
 /// The takeover that `runner`, one of `hosts`, should have; `None` if it needs none. `home` is the
-/// home by all their records, and `guessed_home` stands in if they name none.
+/// home by all their records. `silent` are the hosts with all its disks that have not answered.
 pub(crate) fn needed_takeover(
     hosts: &[HostRecords<'_>],
     runner: &HostRecords<'_>,
     lost: &[HostName],
     home: Option<&HostName>,
-    guessed_home: Option<HostName>,
+    silent: &[HostName],
 ) -> Option<Takeover> {
     if hosts.iter().any(|records| records.takeover.is_some()) {
         return continued_takeover(hosts, runner);
@@ -39,7 +40,9 @@ pub(crate) fn needed_takeover(
             home: Some(home.clone()),
         }),
         // Nothing names the home, so any lost host may be it.
-        None => (!lost.is_empty()).then_some(Takeover { home: guessed_home }),
+        None => (!lost.is_empty()).then_some(Takeover {
+            home: sole_silent_host(silent),
+        }),
     }
 }
 

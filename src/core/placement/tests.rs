@@ -43,6 +43,7 @@ fn writes(fleet: &Fleet, event: PlacementEvent<'_>) -> Vec<String> {
             PlacementWrite::TakeOver(_) => "take over",
             PlacementWrite::EndTakeover => "end takeover",
             PlacementWrite::AcceptLocalDisks => "accept",
+            PlacementWrite::StartedAsStandby => "started as standby",
             PlacementWrite::EndVisit(_) => "end visit",
         };
         let required = if it.is_required { "!" } else { "" };

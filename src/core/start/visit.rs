@@ -7,7 +7,7 @@
 use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
 use crate::core::names::join;
-use crate::core::placement::AtBoot;
+use crate::core::placement::{AtBoot, Home, HostRecords};
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::status_file::MigrationState;
@@ -24,10 +24,13 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     if !starts_only_as_visitor || !is_automatic_start || !facts.answers.were_asked {
         return None;
     }
-    // Without a state entry there is no visit to confirm.
-    let entry = facts.state_entry?;
-    // If the entry names no home, that is the host from which the domU came.
-    let home = entry.home.as_ref().unwrap_or(&entry.host);
+    let home = match (facts.state_entry, &facts.placement.home) {
+        // If the entry names no home, that is the host from which the domU came.
+        (Some(entry), _) => entry.home.as_ref().unwrap_or(&entry.host),
+        // It was started here.
+        (None, Home::On(home)) => home,
+        (None, _) => return Some(Decision::wait(msg!("its home is unknown"))),
+    };
     let mut answers = facts.answers.snapshots.iter();
     let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
         let mut not_sent = facts.answers.not_sent_to.iter();
@@ -82,7 +85,12 @@ fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
             .is_some_and(|entry| entry.state == state)
     };
     let mut others = facts.answers.snapshots.iter();
-    has_state(home, MigrationState::Away)
+    let is_away = match facts.state_entry {
+        Some(_) => has_state(home, MigrationState::Away),
+        // A start on a standby leaves no entry at the home either.
+        None => home.state_entry.is_none() && HostRecords::of(home).is_home(),
+    };
+    is_away
         && !others
             .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
 }

@@ -54,6 +54,7 @@ impl HostState {
         Placement::resolve(&[HostRecords {
             config_path,
             takeover,
+            is_started_as_standby: notes.is_started_as_standby,
             has_accepted_local_disks: notes.has_accepted_local_disks,
             ignores_disks,
             stop_mark: notes.mark.as_ref(),

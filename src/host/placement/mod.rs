@@ -150,6 +150,7 @@ pub(crate) fn save_here(
         PlacementWrite::Mark(mark) => domu_notes::save_mark(system, domu, mark),
         PlacementWrite::TakeOver(takeover) => domu_notes::save_takeover(system, domu, takeover),
         PlacementWrite::EndTakeover => domu_notes::end_takeover(system, domu),
+        PlacementWrite::StartedAsStandby => domu_notes::set_started_as_standby(system, domu, true),
         PlacementWrite::AcceptLocalDisks => domu_notes::accept_local_disks(system, domu),
         PlacementWrite::EndVisit(entry) => end_visit(system, entry),
     }
@@ -177,10 +178,21 @@ fn save_on_peer(
         PlacementWrite::EndTakeover => LifecycleRequest::EndTakeover,
         // The action that clears the entry of a cancelled migration also clears that of a visit.
         PlacementWrite::EndVisit(_) => return peer.act(&change.domu, &[Action::EndArrivalOrVisit]),
-        // Does not occur: a host decides on this write only for its own disks.
-        PlacementWrite::AcceptLocalDisks => return Ok(()),
+        // Does not occur: a host decides on these writes only for itself.
+        PlacementWrite::AcceptLocalDisks | PlacementWrite::StartedAsStandby => return Ok(()),
     };
     peer.request_lifecycle(&change.domu, &request)
+}
+
+/// Of the domUs that were started here for their homes, forgets those that have left this host.
+pub(crate) fn end_starts_as_standby(system: &dyn System, has_left: impl Fn(&DomuName) -> bool) {
+    for domu in domu_notes::started_as_standby(system) {
+        if has_left(&domu)
+            && let Err(why) = domu_notes::set_started_as_standby(system, &domu, false)
+        {
+            system.log(&why.english());
+        }
+    }
 }
 
 /// Warns that a host runs a domU in place of its home, and has not saved that.

@@ -131,7 +131,30 @@ pub(in crate::host) fn save_mark(
     update(system, domu, |notes| {
         if mark.replaces(notes.mark.as_ref()) {
             notes.mark = Some(mark.clone());
+            if mark.off {
+                notes.is_started_as_standby = false;
+            }
         }
+    })
+}
+
+// Starts on a standby.
+
+pub(in crate::host) fn started_as_standby(system: &dyn System) -> Vec<DomuName> {
+    all(system)
+        .into_iter()
+        .filter(|(_, notes)| notes.is_started_as_standby)
+        .map(|(domu, _)| domu)
+        .collect()
+}
+
+pub(in crate::host) fn set_started_as_standby(
+    system: &dyn System,
+    domu: &DomuName,
+    is_started: bool,
+) -> Result<(), Message> {
+    update(system, domu, |notes| {
+        notes.is_started_as_standby = is_started
     })
 }
 

@@ -22,6 +22,7 @@ use crate::core::health::{CheckedDomu, Finding, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName};
+use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::similar;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
@@ -168,6 +169,11 @@ fn check_without_valid_entry(
             None => msg!("taken over; its home is unknown"),
         };
         findings.push(Finding::ok(domu, "domu", what));
+        return;
+    }
+    // It was started here, and `migrate ALL` sends it home.
+    if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
+        findings.push(Finding::ok(domu, "domu", msg!("its home is {}", home)));
         return;
     }
     if let Some(why) = here.why_tied_to_this_host() {

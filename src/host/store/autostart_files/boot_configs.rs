@@ -14,6 +14,7 @@ use crate::core::placement::AtBoot;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::domu_notes;
 use crate::msg;
 use crate::system::System;
 use crate::xen::ConfigError;
@@ -128,7 +129,9 @@ fn other_boot_configs(
     in_folder: &HashSet<DomuName>,
 ) -> Vec<ConfigSnapshot> {
     let lists = host_state.received_lists(system);
+    let started_here = domu_notes::started_as_standby(system);
     let mut domus: BTreeSet<&DomuName> = host_state.takeovers_in_force(system).keys().collect();
+    domus.extend(&started_here);
     // A domU in a peer's list is visiting if it is in the state file here, and has its new home
     // here if it is in the table.
     for domu in lists.values().flat_map(|list| list.domus.keys()) {
