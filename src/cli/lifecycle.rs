@@ -7,9 +7,9 @@ use clap::Args;
 use std::time::Duration;
 
 pub(crate) const STOP_HELP: &str = "\
-Works at the domU's home, and where it is running. The domU is never
-destroyed. It stays off through boots, reload and failover ALL on every host
-that was told, until xen-migrate start. Hosts that were not told are named.
+The domU is never destroyed. It stays off through boots, reload and failover ALL
+on every host that was told, until xen-migrate start. Hosts that were not told
+are named.
 
 Examples:
   xen-migrate stop web
@@ -31,7 +31,8 @@ pub struct StopArgs {
 }
 
 pub(crate) const START_HELP: &str = "\
-Starts it on this host if DRBD confirms that no other host is running it.
+Starts it if DRBD confirms that no other host is running it: here if this host
+is its standby, and otherwise at its home.
 From then on it is started at boot and by failover ALL again.
 
 Examples:

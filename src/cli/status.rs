@@ -6,21 +6,22 @@ use clap::{Args, ColorChoice, ValueEnum};
 
 pub(crate) const STATUS_HELP: &str = "\
 States:
-  running       on HOST
-  away          on HOST, by the state file of this host; --fleet looks there
-  migrating     a migration is in progress
-  interrupted   a migration has ended halfway: xen-migrate recover
-  stopped       on no host
-  off           stopped on purpose, by xen-migrate stop
-  not found     only an entry in the table has this name
-  unreachable   its host does not answer (--fleet)
-  cut off       its host does not answer here, but another host (--fleet)
-  unknown       not running here, and the peer cannot be seen
+  running        on HOST
+  away           on HOST, by the state file of this host; --fleet looks there
+  migrating      a migration is in progress
+  interrupted    a migration has ended halfway: xen-migrate recover
+  stopped        on no host
+  off            stopped on purpose, by xen-migrate stop
+  not found      only an entry in the table has this name
+  unreachable    its host does not answer (--fleet)
+  cut off        its host does not answer here, but another host (--fleet)
+  unknown        not running here, and the peer cannot be seen
+  RUNNING TWICE  on two hosts
   paused, crashed, shut down and others are those of xl.
 
 DRBD:
   ok, resync, dual-primary, outdated, not connected, disk failed, down,
-  StandAlone, split brain
+  StandAlone, split brain, degraded, suspended, no quorum
 
 For scripts: -H and -o keep their columns, domUs and hosts have no spaces, and
 problems go to standard error. --json has more.

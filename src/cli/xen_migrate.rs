@@ -52,7 +52,9 @@ Examples:
   xen-migrate stop web             shut it down, and keep it off
   xen-migrate history              who moved what, and when
   xen-migrate recover              after an interrupted migration
-  xen-migrate failover web --reason 'dom0-beta: power supply burnt'
+  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'
+
+After setup ALL, a command for named domUs can be typed on any host.
 
 Exit codes:
   0 success
@@ -244,7 +246,7 @@ pub enum XenMigrateVerb {
         override_usage = "xen-migrate migrate [OPTIONS] <ALL|DOMU>... [HOST]"
     )]
     Migrate(migrate::MigrateArgs),
-    /// Bring migrated domUs back to this host
+    /// Bring migrated domUs back home
     #[command(after_help = migrate::REVERSE_EXAMPLES, visible_alias = "return")]
     Reverse(migrate::ReverseArgs),
     /// Shut a domU down, and keep it off
@@ -274,7 +276,7 @@ pub enum XenMigrateVerb {
     /// Show or switch the power of a host
     #[command(after_help = POWER_HELP)]
     Power(PowerArgs),
-    /// Finish or roll back interrupted migrations
+    /// Finish or roll back migrations, and repair split brains
     #[command(after_help = "Examples:\n  xen-migrate recover\n  xen-migrate recover web")]
     Recover {
         /// ALL (the default), or one domU
@@ -295,7 +297,7 @@ pub enum XenMigrateVerb {
         after_help = "In authorized_keys:\n  from=\"192.0.2.1\",restrict,command=\"/usr/local/bin/xen-migrate migrate2\" ssh-ed25519 …"
     )]
     Migrate2(Migrate2Args),
-    /// Propose the entries that migrate-tab.txt lacks
+    /// Add missing entries, and restore configs from the standbys
     #[command(after_help = INIT_HELP)]
     Init(InitArgs),
     /// Create the migration keys, and install them on the hosts

@@ -9,10 +9,15 @@ use xen_drbd::core::exit::Exit;
 fn every_link_leads_somewhere() {
     let mut wrong = Vec::new();
     let mut links = 0;
-    for page in pages()
-        .into_iter()
-        .chain(["CHANGELOG.md", "benches/README.md", "tests/real/README.md"].map(PathBuf::from))
-    {
+    for page in pages().into_iter().chain(
+        [
+            "CHANGELOG.md",
+            "benches/README.md",
+            "tests/README.md",
+            "tests/real/README.md",
+        ]
+        .map(PathBuf::from),
+    ) {
         for link in links_of(&read(&page)) {
             links += 1;
             let (file, heading) = link.split_once('#').unwrap_or((&link, ""));

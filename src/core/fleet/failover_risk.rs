@@ -188,7 +188,10 @@ impl FailoverObstacle {
             FailoverObstacle::NoQemu(host) => msg!("{} has no qemu, which an HVM domU needs", host),
             FailoverObstacle::MarkedAsOff => msg!("a standby takes it for stopped on purpose"),
             FailoverObstacle::TakenForStoppedAtHome(host) => {
-                msg!("its home {} would take it for stopped", host)
+                msg!(
+                    "its home {} does not know that it runs, and would not start it",
+                    host
+                )
             }
             FailoverObstacle::Skipped(host, reason) => {
                 msg!("{} would leave it out ({})", host, reason.describe())
