@@ -78,9 +78,7 @@ impl FenceRecord {
     /// Whether DRBD may still show its connection from before the fence. A failover ends only once
     /// that is gone.
     pub(crate) fn is_recent(&self, now: Moment) -> bool {
-        !self.is_done
-            && self.failed_attempts == 0
-            && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
+        !self.is_done && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
     }
 
     pub(crate) fn note_result(&mut self, result: FailoverResult) {
