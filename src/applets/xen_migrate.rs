@@ -43,6 +43,9 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
         XenMigrateVerb::History(args) => history::run(context, args),
         XenMigrateVerb::Init(args) => init::run(context, args),
+        XenMigrateVerb::Maintenance(args) if args.cluster => {
+            setup::cluster::maintenance::run(context, args)
+        }
         XenMigrateVerb::Maintenance(args) => maintenance::run(context, args),
         XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),

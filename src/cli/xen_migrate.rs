@@ -204,6 +204,9 @@ pub struct MaintenanceArgs {
     /// End it now
     #[arg(long, conflicts_with = "time")]
     pub end: bool,
+    /// Of the cluster instead: no host is fenced or reset, and nothing fails over
+    #[arg(long)]
+    pub cluster: bool,
 }
 
 const REBALANCE_HELP: &str = "\

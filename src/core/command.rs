@@ -62,6 +62,7 @@ pub(crate) enum OwnCommand<'a> {
     Recover(&'a DomuName),
     RecoverAll,
     EndMaintenance,
+    EndClusterMaintenance,
 
     // Failing over.
     Failover {
@@ -179,6 +180,9 @@ impl fmt::Display for OwnCommand<'_> {
                 )
             }
             OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
+            OwnCommand::EndClusterMaintenance => {
+                write!(f, "xen-migrate maintenance --cluster --end")
+            }
             OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
             OwnCommand::NotDead(host) => {
                 write!(f, "xen-migrate failover ALL --host {host} --not-dead")

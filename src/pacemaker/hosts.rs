@@ -4,10 +4,11 @@
 //! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
 //! and in the end by a fence.
 
-use super::{OcfExit, after_fence, old_data, quorum, stalled_writes, switches};
+use super::{OcfExit, after_fence, maintenance, old_data, quorum, stalled_writes, switches};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
+use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
@@ -44,6 +45,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
             quorum::wait_while_cut_off(system);
             fences::set_watching(system, false)
         }
+        END_IF_DUE => maintenance::end_if_due(system),
         HEURISTIC => return quorum::should_survive(system) as i32,
         "monitor" if !fences::is_watching(system) => return OcfExit::NotRunning as i32,
         "monitor" => monitor(context),

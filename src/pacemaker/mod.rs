@@ -15,6 +15,7 @@ pub(crate) mod after_fence;
 pub(crate) mod fence_agent;
 pub(crate) mod handler;
 pub(crate) mod hosts;
+pub(crate) mod maintenance;
 mod migrate;
 mod monitor;
 mod old_data;

@@ -1,6 +1,8 @@
 //! What a host with a watchdog does when the cluster splits.
 
 use super::OcfExit;
+use crate::core::cluster::attributes::NodeAttributes;
+use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::qdevice;
 use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
 use crate::host::observe::inspect::drbd_state;
@@ -19,14 +21,15 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
     if !fences::has_joined_since_boot(system) {
         return OcfExit::Failed;
     }
-    let wins_ties = config
+    let is_first_host = config
         .members
         .first()
         .is_some_and(|it| it.name.same_host(&us));
     let drbd = drbd_state(system, &us);
-    if drbd.read_errors.is_empty()
-        && qdevice::should_survive(&drbd.replicas, &drbd.conf.resources, wins_ties)
-    {
+    // Pacemaker may not answer while Corosync waits for this vote.
+    let no_notes = NodeAttributes::default();
+    let data = OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &no_notes);
+    if qdevice::should_survive(data, &drbd.replicas, is_first_host) {
         OcfExit::Success
     } else {
         OcfExit::Failed

@@ -58,6 +58,18 @@ qdevice_fleet() {
 	set_up --qdevice 192.0.2.101
 }
 
+# One of the layouts of the manual, with two networks.
+fleet_of_layout() {
+	case $1 in
+	pair) watched_fleet pair --drbd-network ;;
+	qdevice) qdevice_fleet ;;
+	watchdog)
+		fleet three --drbd-network
+		set_up --watchdog
+		;;
+	esac
+}
+
 # Boots qnetd-1, and leads the ssh of dom0-alpha to both such machines.
 offer_qnetd() {
 	qnetd_boots qnetd-1

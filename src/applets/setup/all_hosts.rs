@@ -55,12 +55,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         .system
         .lock("setup", "xen-migrate setup ALL")
         .map_err(failed)?;
-    let mut setup = FleetSetup {
-        context,
-        hosts: Vec::new(),
-        has_problems: false,
-    };
-    setup.find_hosts(args)?;
+    let mut setup = FleetSetup::find(context, args.program.as_ref())?;
     if setup.hosts.len() == 1 {
         let text = if setup.has_problems {
             msg!("No other host could be set up. No changes made.")
@@ -116,6 +111,17 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 }
 
 impl<'a> FleetSetup<'a> {
+    /// `program`: where `xen-migrate` is on all hosts, if that was said.
+    pub(super) fn find(context: Context<'a>, program: Option<&String>) -> CommandResult<Self> {
+        let mut setup = FleetSetup {
+            context,
+            hosts: Vec::new(),
+            has_problems: false,
+        };
+        setup.find_hosts(program)?;
+        Ok(setup)
+    }
+
     pub(super) fn host_names(&self) -> Vec<HostName> {
         self.hosts.iter().map(|found| found.host.clone()).collect()
     }
@@ -130,7 +136,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Asks this host for its peers, then those for theirs, and so on.
-    fn find_hosts(&mut self, args: &SetupArgs) -> CommandResult<()> {
+    fn find_hosts(&mut self, program: Option<&String>) -> CommandResult<()> {
         let us = hostname::host(self.context.system)?;
         let report = steps::perform(self.context, &SetupStep::Describe);
         self.print_problems(&us, &report);
@@ -138,7 +144,7 @@ impl<'a> FleetSetup<'a> {
             host: us.clone(),
             names: vec![us],
             login: None,
-            program: args.program.clone().unwrap_or_else(program_here),
+            program: program.cloned().unwrap_or_else(program_here),
         });
 
         let mut names = report.peers;
@@ -151,7 +157,7 @@ impl<'a> FleetSetup<'a> {
                 continue;
             }
             tried.push(name.clone());
-            match self.describe(&name, args) {
+            match self.describe(&name, program) {
                 Ok((found, report)) if !self.add_name(&found.host, &name) => {
                     self.print_problems(&name, &report);
                     self.hosts.push(found);
@@ -183,11 +189,11 @@ impl<'a> FleetSetup<'a> {
     fn describe(
         &self,
         name: &HostName,
-        args: &SetupArgs,
+        program: Option<&String>,
     ) -> Result<(FoundHost<'a>, StepReport), Message> {
         let system = self.context.system;
         let mut login = RootLogin::find_route(system, name);
-        let programs = match &args.program {
+        let programs = match program {
             Some(program) => vec![program.clone()],
             None => unique([
                 program_here(),

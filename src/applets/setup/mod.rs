@@ -10,7 +10,7 @@
 
 mod admit;
 mod all_hosts;
-mod cluster;
+pub(super) mod cluster;
 mod key;
 mod on_peer;
 mod steps;

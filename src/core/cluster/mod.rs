@@ -17,6 +17,7 @@ pub(crate) mod config;
 pub mod failed_fence;
 pub mod installation;
 pub(crate) mod lead;
+pub mod maintenance;
 pub(crate) mod plan;
 pub(crate) mod qdevice;
 pub mod readiness;
@@ -39,6 +40,7 @@ pub struct ClusterReport {
     pub members: Vec<HostName>,
     pub has_watchdog: bool,
     pub installation: installation::Installation,
+    pub maintenance: Option<maintenance::ClusterMaintenance>,
     /// `None`: Pacemaker does not answer there.
     pub status: Option<ClusterStatus>,
     /// The hosts for which its power-tab.txt has a switch.

@@ -4,6 +4,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, Member, is_placeholder};
 use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::watchdog::WatchdogDevice;
+use crate::core::command::OwnCommand;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host, join, unique};
 use crate::core::power::POWER_TAB;
@@ -34,6 +35,7 @@ pub(crate) struct MemberFacts {
     pub key_digest: Option<String>,
     /// The resources in Pacemaker that are not ours.
     pub other_resources: Vec<String>,
+    pub is_in_maintenance: bool,
     pub online_nodes: Vec<HostName>,
     /// The hosts for which power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
@@ -129,6 +131,11 @@ impl ClusterFacts {
         let mut obstacles = self.obstacles_of_software(has_watchdog);
         obstacles.extend(self.obstacles_of_fencing(has_watchdog));
         obstacles.extend(self.retired_but_online());
+        obstacles.extend(self.note_for(
+            |facts| facts.is_in_maintenance,
+            msg!("the cluster is in maintenance"),
+            Some(OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"))),
+        ));
         let Some(first_link) = self.first_link() else {
             let text = msg!(
                 "The hosts have no common network: each must reach all others from one address."
@@ -222,6 +229,21 @@ impl ClusterFacts {
         obstacles
     }
 
+    /// What speaks against a maintenance, if only these members have answered.
+    pub(crate) fn obstacles_to_maintenance(&self) -> Vec<Note> {
+        let mut obstacles = Vec::from_iter(self.other_resources_would_stop());
+        obstacles.extend(self.older_releases());
+        for host in self.other_online_nodes() {
+            obstacles.push(msg!("{} is still in the cluster, and could not be told.", host).into());
+        }
+        obstacles
+    }
+
+    fn older_releases(&self) -> Option<Note> {
+        let what = msg!("it has an older xen-migrate; upgrade it first");
+        self.note_for(MemberFacts::is_of_older_release, what, None)
+    }
+
     pub(crate) fn hosts_where(&self, is_meant: impl Fn(&MemberFacts) -> bool) -> Vec<HostName> {
         let meant = self.0.iter().filter(|(_, facts)| is_meant(facts));
         meant.map(|(host, _)| host.clone()).collect()
@@ -276,12 +298,7 @@ impl ClusterFacts {
     }
 
     fn obstacles_to_qdevice(&self, config: &ClusterConfig) -> Vec<Note> {
-        let mut notes = Vec::new();
-        notes.extend(self.note_for(
-            MemberFacts::is_of_older_release,
-            msg!("it has an older xen-migrate; upgrade it first"),
-            None,
-        ));
+        let mut notes = Vec::from_iter(self.older_releases());
         notes.extend(self.note_for(
             |facts| !facts.has_qdevice_program && !facts.is_of_older_release(),
             msg!("corosync-qdevice is not installed"),
@@ -327,15 +344,20 @@ impl ClusterFacts {
         notes
     }
 
-    /// A member that is left behind would fence the others, or reset itself.
-    fn retired_but_online(&self) -> Vec<Note> {
+    /// The hosts in the cluster that are not among these.
+    fn other_online_nodes(&self) -> Vec<&HostName> {
         let fleet = self.hosts_where(|_| true);
         let ours = self
             .0
             .iter()
             .filter(|(_, facts)| facts.our_config().is_some());
-        let mut retired = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
-        retired.retain(|host| !has_host(&fleet, host));
+        let mut others = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
+        others.retain(|host| !has_host(&fleet, host));
+        others
+    }
+
+    /// A member that is left behind would fence the others, or reset itself.
+    fn retired_but_online(&self) -> Vec<Note> {
         let note = |host: &HostName| {
             let leave = Advice::If(
                 msg!("it is retired"),
@@ -346,7 +368,7 @@ impl ClusterFacts {
                 [leave.on(host)],
             )
         };
-        retired.into_iter().map(note).collect()
+        self.other_online_nodes().into_iter().map(note).collect()
     }
 
     fn other_resources_would_stop(&self) -> Option<Note> {

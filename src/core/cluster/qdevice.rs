@@ -1,7 +1,8 @@
 //! The qdevice: a third machine whose vote gives one host of a pair the quorum. The other one is
 //! reset by its watchdog, so a fence needs no switch.
 
-use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::cluster::lead::OwnData;
+use crate::core::drbd::{Replica, Role};
 use crate::core::names::HostName;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -49,26 +50,17 @@ impl MachineIdentity {
     }
 }
 
-/// Whether a host asks for the vote when the pair splits. `wins_ties`: it has the lower id, and so
-/// gets the vote if both answer alike.
-///
-/// A host asks only if all its data is current, and the one that wins ties only if it also uses
-/// some. So current data decides first, and then an empty host loses.
-pub(crate) fn should_survive(
-    replicas: &[Replica],
-    resources: &[ResourceConfig],
-    wins_ties: bool,
-) -> bool {
-    let mut is_empty = true;
-    for replica in replicas.iter().filter(|replica| replica.is_up()) {
-        let configured = resources.iter().find(|it| it.resource == replica.resource);
-        if configured.is_some_and(ResourceConfig::has_diskless_volume) {
-            continue;
-        }
-        if !replica.is_up_to_date() {
-            return false;
-        }
-        is_empty &= replica.role != Role::Primary;
+/// Whether a host asks for the vote when the pair splits. If both answer alike, the first host gets
+/// it. So that one asks only if nothing speaks against it, and the second if anything speaks for it.
+pub(crate) fn should_survive(data: OwnData, replicas: &[Replica], is_first_host: bool) -> bool {
+    let mut in_use = replicas
+        .iter()
+        .filter(|it| it.role == Role::Primary)
+        .peekable();
+    let runs_domus_on_own_disks = in_use.peek().is_some() && in_use.all(Replica::is_up_to_date);
+    if is_first_host {
+        data == OwnData::Current && runs_domus_on_own_disks
+    } else {
+        data == OwnData::Current || runs_domus_on_own_disks
     }
-    !(wins_ties && is_empty)
 }

@@ -108,6 +108,17 @@ impl Fleet {
             join(hosts, ", ")
         };
 
+        let maintenances = reports.iter().filter_map(|(_, it)| it.maintenance.as_ref());
+        if let Some(last) = maintenances.max_by_key(|it| it.until.0) {
+            let end = OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"));
+            let running = hosts_where(|report| report.status.is_some());
+            let what = if running.is_empty() {
+                last.description()
+            } else {
+                msg!("only partly in maintenance: Pacemaker runs on {}", running)
+            };
+            notes.push(Note::new(what, [end]));
+        }
         let without_quorum =
             hosts_where(|report| report.status.as_ref().is_some_and(|it| !it.has_quorum));
         if !without_quorum.is_empty() {
@@ -155,6 +166,9 @@ impl Fleet {
             let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
             return has_disks.then(|| Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
         };
+        if report.maintenance.is_some() {
+            return None;
+        }
         let Some(status) = &report.status else {
             let what = msg!(
                 "Pacemaker is not running: its domUs do not fail over, and stall if their standby dies"

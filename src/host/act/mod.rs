@@ -8,5 +8,6 @@ pub(crate) mod connections;
 pub(crate) mod hotplug_tasks;
 pub(crate) mod login_scope;
 pub(crate) mod outdate;
+pub(crate) mod services;
 pub(crate) mod shutdown;
 pub(crate) mod stalls;

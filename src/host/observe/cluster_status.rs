@@ -12,7 +12,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::cluster_installation;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::{fences, power_tab};
+use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
 use std::path::Path;
@@ -89,6 +89,7 @@ pub(crate) fn report(
         members: config.names(),
         has_watchdog: config.has_watchdog,
         installation: cluster_installation::read(system, &config),
+        maintenance: cluster_maintenance::read(system),
         status: status(system),
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
         readiness: Some(super::readiness::read(system, us, &config.names())),

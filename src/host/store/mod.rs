@@ -9,6 +9,7 @@ pub(crate) mod audit;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
 pub(crate) mod caps;
+pub(crate) mod cluster_maintenance;
 pub(crate) mod config_copies;
 pub(crate) mod dead_hosts;
 pub(crate) mod domu_lists;

@@ -1,13 +1,6 @@
 # Each of two networks is away in turn, each host stalls for eight seconds, and the standby shuts down. No host is fenced
 # Ways: pair qdevice watchdog
-case $way in
-pair) watched_fleet pair --drbd-network ;;
-qdevice) qdevice_fleet ;;
-watchdog)
-	fleet three --drbd-network
-	set_up --watchdog
-	;;
-esac
+fleet_of_layout $way
 before=$(uuid $a)
 for network in 0 1; do
 	network_is_away $network

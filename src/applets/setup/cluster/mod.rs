@@ -4,7 +4,7 @@
 //! That cluster runs no domU, so it is simply restarted on all hosts when its members change. It
 //! gets its fence device only once all hosts have joined.
 
-mod local;
+pub(in crate::applets) mod maintenance;
 mod qdevice;
 mod qnetd;
 pub(super) mod steps;

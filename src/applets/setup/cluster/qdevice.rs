@@ -2,8 +2,10 @@
 //!
 //! Each host has a certificate of its own, so no private key leaves it.
 
-use super::local::{delete, exists, file_error, make_folder, run, write, write_drop_in};
 use crate::core::message::Message;
+use crate::host::act::services::{
+    delete, exists, file_error, make_folder, run, write, write_unit_file,
+};
 use crate::system::System;
 use std::path::Path;
 
@@ -55,7 +57,7 @@ fn import(system: &dyn System, operation: &str, certificate: &[u8]) -> Result<()
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
     // A host that is alone has a quorum only while this runs.
     let order = "[Unit]\nWants=corosync-qdevice.service\nAfter=corosync-qdevice.service\n";
-    write_drop_in(system, DROP_IN, order)?;
+    write_unit_file(system, DROP_IN, order)?;
     run(system, "systemctl", &["enable", "corosync-qdevice"])
 }
 

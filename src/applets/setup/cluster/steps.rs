@@ -1,6 +1,5 @@
 //! What each host does for `setup ALL --cluster` and `--no-cluster`.
 
-use super::local::{delete, exists, folder_of, make_folder, read, run, write};
 use super::{qdevice, watchdog};
 use crate::applets::setup::steps::StepReport;
 use crate::core::cluster::config::{COROSYNC_CONF, FENCE_AGENT, HOSTS_AGENT, RESOURCE_IDS};
@@ -12,9 +11,11 @@ use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
 use crate::core::protocol::hex;
+use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cib, cluster_installation, cluster_status};
-use crate::host::store::power_tab;
+use crate::host::store::{cluster_maintenance, power_tab};
+use crate::pacemaker::maintenance;
 use crate::peer::addresses;
 use crate::system::System;
 use crate::xen;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 const AUTHKEY: &str = "/etc/corosync/authkey";
 const CONF_BEFORE: &str = "/etc/corosync/corosync.conf.before-xen-drbd";
@@ -51,6 +53,11 @@ pub(in crate::applets::setup) enum ClusterStep {
     },
     Start,
     Remove,
+    BeginMaintenance {
+        time: Duration,
+        reason: String,
+    },
+    EndMaintenance,
 }
 
 pub(in crate::applets::setup) fn perform(
@@ -78,6 +85,10 @@ pub(in crate::applets::setup) fn perform(
         ClusterStep::Install { corosync_conf, key } => install(system, corosync_conf, key)?,
         ClusterStep::Start => start(system)?,
         ClusterStep::Remove => remove(system)?,
+        ClusterStep::BeginMaintenance { time, reason } => {
+            maintenance::begin(system, *time, reason)?
+        }
+        ClusterStep::EndMaintenance => maintenance::end(system)?,
     }
     Ok(())
 }
@@ -112,6 +123,7 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         corosync_conf: text_of(COROSYNC_CONF)?,
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
         other_resources,
+        is_in_maintenance: cluster_maintenance::read(system).is_some(),
         switched_hosts: power_tab::read(system)
             .map_err(|note| note.to_message())?
             .hosts(),
@@ -227,6 +239,7 @@ fn remove(system: &dyn System) -> Result<(), Message> {
     if cluster_status::our_config(system).is_none() {
         return Ok(());
     }
+    maintenance::remove_files(system)?;
     run(system, "systemctl", &["stop", "corosync"])?;
     qdevice::disable(system)?;
     watchdog::disable(system)?;

@@ -1,10 +1,10 @@
 //! Sets up sbd and its watchdog on this host, or takes them away.
 
-use super::local::{delete, read, run, write, write_drop_in};
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, START_DELAY_SECONDS, SbdSettings, XEN_DRIVER,
 };
 use crate::core::message::Message;
+use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
     is_sbd_running, uses_sbd_without_disk, watchdog_device,
 };
@@ -33,7 +33,7 @@ pub(super) fn prepare_device(system: &dyn System) -> Result<(), Message> {
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
     // The delay counts towards systemd's limit.
     let limit = format!("[Service]\nTimeoutStartSec={}\n", 2 * START_DELAY_SECONDS);
-    write_drop_in(system, DROP_IN, &limit)?;
+    write_unit_file(system, DROP_IN, &limit)?;
     run(system, "systemctl", &["enable", "sbd"])
 }
 

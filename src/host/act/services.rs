@@ -1,4 +1,4 @@
-//! Files and programs of this host, with errors that name them.
+//! The files and tools that configure the services of this host, with errors that name them.
 
 use crate::core::message::Message;
 use crate::msg;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Below the limit of root's login.
 const SERVICE_LIMIT: Duration = Duration::from_secs(240);
 
-pub(super) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<(), Message> {
+pub(crate) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<(), Message> {
     let call = Call::new(program, words.iter().copied()).with_time_limit(SERVICE_LIMIT);
     let output = system.run(&call)?;
     if output.is_success() {
@@ -19,32 +19,32 @@ pub(super) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<
     Err(msg!("{}: {}", call.to_string(), output.stderr.trim()))
 }
 
-pub(super) fn exists(system: &dyn System, path: &str) -> bool {
+pub(crate) fn exists(system: &dyn System, path: &str) -> bool {
     system.access(Path::new(path)).is_ok()
 }
 
-pub(super) fn file_error(path: &str) -> impl Fn(io::Error) -> Message {
+pub(crate) fn file_error(path: &str) -> impl Fn(io::Error) -> Message {
     move |why| msg!("{}: {}", path, why)
 }
 
-pub(super) fn read(system: &dyn System, path: &str) -> Result<Option<Vec<u8>>, Message> {
+pub(crate) fn read(system: &dyn System, path: &str) -> Result<Option<Vec<u8>>, Message> {
     match system.read(Path::new(path)) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(file_error(path)),
     }
 }
 
-pub(super) fn write(system: &dyn System, path: &str, bytes: &[u8]) -> Result<(), Message> {
+pub(crate) fn write(system: &dyn System, path: &str, bytes: &[u8]) -> Result<(), Message> {
     system
         .replace(Path::new(path), bytes)
         .map_err(file_error(path))
 }
 
-pub(super) fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
+pub(crate) fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
     system.remove(Path::new(path)).map_err(file_error(path))
 }
 
-pub(super) fn make_folder(system: &dyn System, path: &str) -> Result<(), Message> {
+pub(crate) fn make_folder(system: &dyn System, path: &str) -> Result<(), Message> {
     run(
         system,
         "mkdir",
@@ -52,12 +52,12 @@ pub(super) fn make_folder(system: &dyn System, path: &str) -> Result<(), Message
     )
 }
 
-pub(super) fn folder_of(path: &str) -> &str {
+pub(crate) fn folder_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("/", |(folder, _)| folder)
 }
 
-/// Adds to a unit of systemd, which reads it at the next `systemctl enable`.
-pub(super) fn write_drop_in(system: &dyn System, path: &str, text: &str) -> Result<(), Message> {
+/// systemd reads it at the next `systemctl enable`.
+pub(crate) fn write_unit_file(system: &dyn System, path: &str, text: &str) -> Result<(), Message> {
     make_folder(system, folder_of(path))?;
     write(system, path, text.as_bytes())?;
     run(system, "chmod", &["644", &system.real_path(path)])

@@ -1,0 +1,29 @@
+//! Maintenance of the cluster: Pacemaker is stopped on all hosts, while Corosync runs on.
+//!
+//! So nobody fences, no fence is remembered, and sbd resets nothing. The end is safe without a
+//! network too: a Pacemaker that starts fences no host that it has not seen, and sbd does not miss a
+//! quorum that it has not had.
+
+use crate::core::message::Message;
+use crate::core::status_file::Moment;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// The action of our resource agent that a timer runs each minute.
+pub(crate) const END_IF_DUE: &str = "end-maintenance-if-due";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterMaintenance {
+    pub until: Moment,
+    pub reason: String,
+}
+
+impl ClusterMaintenance {
+    pub(crate) fn description(&self) -> Message {
+        msg!(
+            "in maintenance until {} ({}): no host is fenced or reset, and nothing fails over",
+            self.until.to_string(),
+            self.reason
+        )
+    }
+}
