@@ -27,6 +27,7 @@ equip() {
 	for tool in crm_mon cibadmin crm_attribute crm_node stonith_admin corosync-qdevice-tool corosync-qdevice-net-certutil; do
 		wrap "$ROOTS/$1/bin/$tool" "run $1 /usr/sbin/$tool"
 	done
+	wrap "$ROOTS/$1/bin/certutil" "run $1 /usr/bin/certutil"
 }
 
 # $1: the path of a program. $2: the words for `cluster` that it stands for.

@@ -13,13 +13,13 @@ const CERTUTIL: &str = "corosync-qdevice-net-certutil";
 const FOLDER: &str = "/etc/corosync/qdevice/net";
 const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
 const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
-/// The tool writes this when it has imported the certificate.
-const EXPORTED: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
+/// A copy, which says that the database is complete.
+const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/cluster.crt";
 const INCOMING: &str = "/etc/corosync/qdevice/net/incoming.crt";
 const DROP_IN: &str = "/etc/systemd/system/pacemaker.service.d/xen-drbd-qdevice.conf";
 
 pub(super) fn has_certificate(system: &dyn System) -> bool {
-    exists(system, EXPORTED)
+    exists(system, CERTIFICATE)
 }
 
 /// Begins a new database that trusts this authority, and returns what that has to sign.
@@ -30,28 +30,30 @@ pub(super) fn request_certificate(
 ) -> Result<Vec<u8>, Message> {
     remove_database(system)?;
     make_folder(system, FOLDER)?;
-    import(system, "-i", authority.as_bytes())?;
+    write(system, INCOMING, authority.as_bytes())?;
+    run(system, CERTUTIL, &["-i", "-c", &system.real_path(INCOMING)])?;
     run(system, CERTUTIL, &["-r", "-n", cluster_name])?;
     system.read(Path::new(REQUEST)).map_err(file_error(REQUEST))
 }
 
+/// Corosync's tool would also export the private key, which is slow, and would hide any error.
 pub(super) fn import_certificate(system: &dyn System, certificate: &[u8]) -> Result<(), Message> {
-    import(system, "-M", certificate)?;
-    // The tool's exit code is 0 whatever has happened.
-    system
-        .access(Path::new(EXPORTED))
-        .map(drop)
-        .map_err(file_error(EXPORTED))
-}
-
-fn import(system: &dyn System, operation: &str, certificate: &[u8]) -> Result<(), Message> {
     write(system, INCOMING, certificate)?;
-    run(
-        system,
-        CERTUTIL,
-        &[operation, "-c", &system.real_path(INCOMING)],
-    )?;
-    delete(system, INCOMING)
+    let (database, file) = (system.real_path(DATABASE), system.real_path(INCOMING));
+    let words = [
+        "-A",
+        "-d",
+        &database,
+        "-t",
+        "u,u,u",
+        "-n",
+        "Cluster Cert",
+        "-i",
+        &file,
+    ];
+    run(system, "certutil", &words)?;
+    delete(system, INCOMING)?;
+    write(system, CERTIFICATE, certificate)
 }
 
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
@@ -71,7 +73,7 @@ pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
 }
 
 fn remove_database(system: &dyn System) -> Result<(), Message> {
-    delete(system, EXPORTED)?;
+    delete(system, CERTIFICATE)?;
     for name in system.list(Path::new(DATABASE)).unwrap_or_default() {
         delete(system, &format!("{DATABASE}/{name}"))?;
     }

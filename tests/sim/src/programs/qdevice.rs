@@ -6,7 +6,7 @@ use crate::programs::{Ctx, Printed};
 
 const AUTHORITY: &str = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt";
 const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
-const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
+const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/cert9.db";
 
 pub fn install_qnetd(lab: &Lab, host: &str) {
     lab.put(host, AUTHORITY, host);
@@ -17,9 +17,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     match (name, args) {
         ("corosync-qdevice-net-certutil", ["-i", "-c", _]) => {}
         ("corosync-qdevice-net-certutil", ["-r", "-n", cluster]) => lab.put(host, REQUEST, cluster),
-        ("corosync-qdevice-net-certutil", ["-M", "-c", file]) => {
-            lab.put(host, CERTIFICATE, &lab.file(host, file)?)
-        }
+        ("certutil", ["-A", .., "-i", file]) => lab.put(host, CERTIFICATE, &lab.file(host, file)?),
         ("corosync-qdevice-tool", ["-s"]) => {
             let state = match is_connected(lab, host) {
                 Some(true) => "Connected",
