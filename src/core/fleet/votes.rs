@@ -42,7 +42,8 @@ impl Fleet {
             return None;
         }
         // Corosync may still vote here, for hosts that could not be asked.
-        if report.status.is_none() && self.cluster_status().is_none() && !self.have_all_answered() {
+        let is_unexplained = report.status.is_none() && report.maintenance.is_none();
+        if is_unexplained && self.cluster_status().is_none() && !self.have_all_answered() {
             let what = msg!("cannot check whether the cluster needs it for its quorum");
             return Some(Resets {
                 note: Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),

@@ -1,5 +1,5 @@
 # A pair with a qdevice and no switch. The home or the standby loses its power, the home hangs or is cut off, or the two lose each other
-# Ways: home standby hang isolated split split-away
+# Ways: home standby hang isolated mended split split-away
 qdevice_fleet
 before=$(uuid $a)
 case $way in
@@ -18,6 +18,15 @@ hang | isolated)
 	isolate $a
 	is_reset_in_time $a $b
 	writes_on $b
+	;;
+mended)
+	# The cables are back when the fence has begun.
+	isolate $a
+	until_so "$b misses $a" misses $b $a
+	mend_all
+	sleep 100
+	[ -e "$CLUSTER_DIR/$a/on" ] || boots $a
+	until_so "$domu runs" runs_once
 	;;
 split*)
 	# The empty host loses, whichever id it has. It does not win after its boot either.

@@ -1,5 +1,5 @@
-# Hosts with a watchdog behind silent switches. The home loses its power, is back before its fence has ended, or stops Pacemaker while cut off
-# Ways: power back stopped
+# Hosts with a watchdog behind silent switches. The home loses its power, hangs, is back before its fence has ended, or stops Pacemaker while cut off
+# Ways: power hang back stopped
 if [ $way = power ]; then fleet five --drbd-network; else fleet three --drbd-network; fi
 set_up --watchdog
 # As long as fence_ipmilan waits for a BMC without power.
@@ -11,6 +11,11 @@ case $way in
 power)
 	./cluster kill $a >/dev/null
 	status_says 'the failover is complete' $b
+	;;
+hang)
+	./cluster freeze $a
+	isolate $a
+	is_reset_in_time $a $b
 	;;
 back)
 	./cluster kill $a >/dev/null
