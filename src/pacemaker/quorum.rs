@@ -17,8 +17,8 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
     else {
         return OcfExit::Failed;
     };
-    // A host that was reset must not take the vote from the survivor, which keeps it in a tie.
-    if !fences::has_joined_since_boot(system) {
+    // Such a host would fail nothing over. If it was reset, it must leave the vote to the survivor.
+    if !fences::is_watching(system) {
         return OcfExit::Failed;
     }
     let is_first_host = config
@@ -29,7 +29,7 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
     // Pacemaker may not answer while Corosync waits for this vote.
     let no_notes = NodeAttributes::default();
     let data = OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &no_notes);
-    if qdevice::should_survive(data, &drbd.replicas, is_first_host) {
+    if drbd.read_errors.is_empty() && qdevice::should_survive(data, &drbd.replicas, is_first_host) {
         OcfExit::Success
     } else {
         OcfExit::Failed

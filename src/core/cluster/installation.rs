@@ -14,6 +14,8 @@ pub struct Installation {
     /// sbd is enabled or runs, although the cluster has no watchdog.
     pub has_stray_sbd: bool,
     pub lacks_watchdog_device: bool,
+    /// The cluster has a watchdog, and softdog is loaded.
+    pub has_softdog: bool,
     pub qdevice: Option<QdeviceReport>,
 }
 
@@ -36,6 +38,11 @@ impl Installation {
             notes.push(mended_by_setup(msg!(
                 "there is no watchdog device, so Pacemaker cannot start"
             )));
+        }
+        if self.has_softdog {
+            let what =
+                msg!("softdog is loaded; it hangs with Dom0's kernel, while the domUs go on");
+            notes.push(Note::new(what, [OwnCommand::ProposeCluster.as_see()]));
         }
         if self.is_outdated {
             notes.push(mended_by_setup(msg!(

@@ -153,6 +153,12 @@ impl ClusterFacts {
         }
         if self.needs_restart(&config) || self.qdevice_to_enrol_with(wish, &config).is_some() {
             obstacles.extend(self.other_resources_would_stop());
+            // Such a host cannot end its sbd, which the restart could make reset it.
+            obstacles.extend(self.note_for(
+                |facts| is_pair && !has_watchdog && facts.has_sbd && facts.is_of_older_release(),
+                msg!("it has an older xen-migrate; upgrade it first"),
+                None,
+            ));
         }
         if obstacles.is_empty() {
             Ok(config)
@@ -232,7 +238,6 @@ impl ClusterFacts {
     /// What speaks against a maintenance, if only these members have answered.
     pub(crate) fn obstacles_to_maintenance(&self) -> Vec<Note> {
         let mut obstacles = Vec::from_iter(self.other_resources_would_stop());
-        obstacles.extend(self.older_releases());
         for host in self.other_online_nodes() {
             obstacles.push(msg!("{} is still in the cluster, and could not be told.", host).into());
         }

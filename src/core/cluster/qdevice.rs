@@ -10,6 +10,9 @@ use std::net::IpAddr;
 /// How long Corosync waits for the qdevice's vote. sbd does not start if this exceeds its timeout.
 pub(crate) const SYNC_SECONDS: u32 = 15;
 
+/// A copy of the host's certificate, which says that its database is complete.
+pub(crate) const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/cluster.crt";
+
 /// The action of our resource agent that corosync-qdevice runs as its heuristic.
 pub(crate) const HEURISTIC: &str = "should-survive";
 

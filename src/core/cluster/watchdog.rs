@@ -40,33 +40,35 @@ impl SbdSettings {
         named.unwrap_or("/dev/watchdog")
     }
 
-    pub(crate) fn has_our_times(&self) -> bool {
-        times(START_DELAY_SECONDS)
+    pub(crate) fn has_our_values(&self) -> bool {
+        our_values(START_DELAY_SECONDS)
             .iter()
-            .all(|(name, value)| shell_value(&self.0, name) == Some(&value.to_string()))
+            .all(|(name, value)| shell_value(&self.0, name) == Some(value.as_str()))
     }
 
-    pub(crate) fn with_our_times(&self, start_delay: u32) -> String {
-        let times = times(start_delay);
+    pub(crate) fn with_our_values(&self, start_delay: u32) -> String {
+        let values = our_values(start_delay);
         let mut text = String::new();
         for line in self.0.lines() {
-            if times
+            if values
                 .iter()
                 .all(|(name, _)| shell_value(line, name).is_none())
             {
                 text += &format!("{line}\n");
             }
         }
-        for (name, value) in times {
+        for (name, value) in values {
             text += &format!("{name}={value}\n");
         }
         text
     }
 }
 
-fn times(start_delay: u32) -> [(&'static str, u32); 2] {
+fn our_values(start_delay: u32) -> [(&'static str, String); 3] {
     [
-        ("SBD_WATCHDOG_TIMEOUT", WATCHDOG_SECONDS),
-        ("SBD_DELAY_START", start_delay),
+        // Otherwise sbd does not notice the loss of the quorum.
+        ("SBD_PACEMAKER", "yes".to_string()),
+        ("SBD_WATCHDOG_TIMEOUT", WATCHDOG_SECONDS.to_string()),
+        ("SBD_DELAY_START", start_delay.to_string()),
     ]
 }

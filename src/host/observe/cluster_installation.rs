@@ -2,6 +2,7 @@
 
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS};
 use crate::core::cluster::installation::{Installation, QdeviceReport};
+use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
@@ -19,6 +20,7 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Installation 
         is_outdated: is_outdated(system, config),
         has_stray_sbd: !config.has_watchdog && uses_sbd_without_disk(system),
         lacks_watchdog_device: config.has_watchdog && !watchdog_device(system).exists,
+        has_softdog: config.has_watchdog && has_softdog(system),
         qdevice: config.qdevice.as_ref().map(|qdevice| QdeviceReport {
             host: qdevice.host.clone(),
             is_connected: is_qdevice_connected(system),
@@ -35,14 +37,19 @@ fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
         return false;
     }
     let cib = text_of(system, CIB);
-    !(sbd_settings(system).has_our_times()
+    !(sbd_settings(system).has_our_values()
         && exists(system, SBD_LINK)
         && exists(system, MODULES_FILE)
+        && (config.qdevice.is_none() || exists(system, CERTIFICATE))
         && FENCING_LEVELS.iter().all(|(id, _)| cib.contains(id)))
 }
 
 pub(crate) fn sbd_settings(system: &dyn System) -> SbdSettings {
     SbdSettings(text_of(system, SBD_SETTINGS))
+}
+
+pub(crate) fn has_softdog(system: &dyn System) -> bool {
+    exists(system, "/sys/module/softdog/refcnt")
 }
 
 pub(crate) fn is_sbd_running(system: &dyn System) -> bool {

@@ -55,7 +55,7 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
 
 /// Of those that answer. A UPS does not wait for a host that is being repaired.
 fn facts_of_members(setup: &mut FleetSetup<'_>) -> ClusterFacts {
-    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::Inspect(Vec::new())));
+    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::InspectMembership));
     let mut members = Vec::new();
     for (host, report) in setup.host_names().into_iter().zip(reports) {
         if let Some(facts) = report.cluster.filter(|facts| facts.our_config().is_some()) {

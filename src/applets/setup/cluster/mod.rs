@@ -18,6 +18,7 @@ use crate::core::advice::Advice;
 use crate::core::advice::Note;
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS, RESOURCE_IDS};
 use crate::core::cluster::plan::{ClusterFacts, ClusterWish};
+use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
 use crate::core::cluster::watchdog::XEN_DRIVER;
 use crate::core::command::OwnCommand;
@@ -52,7 +53,7 @@ pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
     }
     let config = facts.plan(&wish).map_err(refusal)?;
     let signer = match facts.qdevice_to_enrol_with(&wish, &config) {
-        Some(qdevice) => Some(examine_qnetd(setup, &qdevice.host)?),
+        Some(qdevice) => Some(examine_qnetd(setup, qdevice)?),
         None => None,
     };
     let reports = switches::ask_everywhere(setup, &facts, &config)?;
@@ -302,7 +303,8 @@ fn install(
 }
 
 /// Logs in to the machine, and refuses one that would die with a member.
-fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, host: &HostName) -> CommandResult<Qnetd<'a>> {
+fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, qdevice: &Qdevice) -> CommandResult<Qnetd<'a>> {
+    let host = &qdevice.host;
     let qnetd = Qnetd::log_in(setup.context, host);
     let identity = qnetd.identity()?;
     let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::ListGuests));
@@ -322,6 +324,10 @@ fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, host: &HostName) -> CommandResu
         }
     }
     qnetd.check_that_it_runs()?;
+    setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::ProbeQdevice(qdevice.address)));
+    if setup.has_problems {
+        return Err(Failure::new(Exit::Unreachable, msg!("No changes made.")));
+    }
     Ok(qnetd)
 }
 

@@ -2,24 +2,40 @@
 //!
 //! Each host has a certificate of its own, so no private key leaves it.
 
+use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::message::Message;
 use crate::host::act::services::{
     delete, exists, file_error, make_folder, run, write, write_unit_file,
 };
-use crate::system::System;
+use crate::msg;
+use crate::system::{Call, System};
+use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
 const CERTUTIL: &str = "corosync-qdevice-net-certutil";
 const FOLDER: &str = "/etc/corosync/qdevice/net";
 const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
 const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
-/// A copy, which says that the database is complete.
-const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/cluster.crt";
 const INCOMING: &str = "/etc/corosync/qdevice/net/incoming.crt";
 const DROP_IN: &str = "/etc/systemd/system/pacemaker.service.d/xen-drbd-qdevice.conf";
 
 pub(super) fn has_certificate(system: &dyn System) -> bool {
     exists(system, CERTIFICATE)
+}
+
+/// Finds a firewall before the watchdog is armed. Corosync's own tools need bash too.
+pub(super) fn probe(system: &dyn System, address: IpAddr) -> Result<(), Message> {
+    let address = address.to_string();
+    let call = Call::new(
+        "bash",
+        ["-c", r#": <>"/dev/tcp/$0/5403""#, address.as_str()],
+    );
+    let answer = system.run(&call.with_time_limit(Duration::from_secs(15)));
+    if answer.is_ok_and(|output| output.is_success()) {
+        return Ok(());
+    }
+    Err(msg!("it cannot reach TCP port 5403 of {}", address))
 }
 
 /// Begins a new database that trusts this authority, and returns what that has to sign.

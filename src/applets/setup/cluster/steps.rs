@@ -22,6 +22,7 @@ use crate::xen;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -35,7 +36,10 @@ const CIB_FOLDER: &str = "/var/lib/pacemaker/cib";
 pub(in crate::applets::setup) enum ClusterStep {
     /// Report the facts, with the routes to these hosts.
     Inspect(Vec<HostName>),
+    /// Report only the facts about the cluster itself.
+    InspectMembership,
     ListGuests,
+    ProbeQdevice(IpAddr),
     PrepareWatchdog,
     /// Trust the qdevice's authority, and report what it has to sign.
     RequestCertificate {
@@ -68,6 +72,8 @@ pub(in crate::applets::setup) fn perform(
 ) -> Result<(), Message> {
     match step {
         ClusterStep::Inspect(hosts) => report.cluster = Some(inspect(system, us, hosts)?),
+        ClusterStep::InspectMembership => report.cluster = Some(membership(system)?),
+        ClusterStep::ProbeQdevice(address) => qdevice::probe(system, *address)?,
         ClusterStep::ListGuests => report.guests = guests(system)?,
         ClusterStep::PrepareWatchdog => watchdog::prepare_device(system)?,
         ClusterStep::RequestCertificate {
@@ -98,17 +104,11 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
     if !drbd.read_errors.is_empty() {
         return Err(Message::plain(drbd.read_errors.join("; ")));
     }
-    let text_of = |path| -> Result<Option<String>, Message> {
-        Ok(read(system, path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-    };
     let programs = [
         "/usr/sbin/corosync",
         "/usr/sbin/pacemakerd",
         "/usr/sbin/crm_mon",
     ];
-    let mut other_resources = cib::resource_ids(system)?;
-    other_resources.retain(|id| !RESOURCE_IDS.contains(&id.as_str()));
-
     let mut facts = MemberFacts {
         has_pacemaker: programs.iter().all(|path| exists(system, path)),
         has_sbd: exists(system, "/usr/sbin/sbd"),
@@ -119,10 +119,8 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         has_certificate: qdevice::has_certificate(system),
         is_qdevice_connected: qdevice::has_certificate(system)
             && cluster_installation::is_qdevice_connected(system),
-        has_softdog: exists(system, "/sys/module/softdog/refcnt"),
-        corosync_conf: text_of(COROSYNC_CONF)?,
+        has_softdog: cluster_installation::has_softdog(system),
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
-        other_resources,
         is_in_maintenance: cluster_maintenance::read(system).is_some(),
         switched_hosts: power_tab::read(system)
             .map_err(|note| note.to_message())?
@@ -130,13 +128,8 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         drbd_addresses: drbd.conf.addresses.clone(),
         has_drbd9: drbd.major_version == Some(DrbdVersion::V9),
         unprotected: cluster_status::unprotected_resources(system, &drbd),
-        ..MemberFacts::default()
+        ..membership(system)?
     };
-    for node in cluster_status::status(system).unwrap_or_default().nodes {
-        if node.state != NodeState::Offline {
-            facts.online_nodes.push(node.name);
-        }
-    }
     for host in hosts.iter().filter(|host| *host != us) {
         if let Ok(sources) = addresses::source_addresses(system, host) {
             facts.sources.insert(host.clone(), sources);
@@ -151,6 +144,24 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         let would_wait = [&in_force, &configured.options.fencing].contains(&&Fencing::Stonith);
         if would_wait && drbd.conf.with_our_handler.contains(&configured.resource) {
             facts.waiting_for_cluster.push(configured.resource.clone());
+        }
+    }
+    Ok(facts)
+}
+
+fn membership(system: &dyn System) -> Result<MemberFacts, Message> {
+    let conf = read(system, COROSYNC_CONF)?;
+    let mut facts = MemberFacts {
+        corosync_conf: conf.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
+        other_resources: cib::resource_ids(system)?,
+        ..MemberFacts::default()
+    };
+    facts
+        .other_resources
+        .retain(|id| !RESOURCE_IDS.contains(&id.as_str()));
+    for node in cluster_status::status(system).unwrap_or_default().nodes {
+        if node.state != NodeState::Offline {
+            facts.online_nodes.push(node.name);
         }
     }
     Ok(facts)
@@ -224,9 +235,9 @@ fn start(system: &dyn System) -> Result<(), Message> {
     }
     watchdog::enable(system)?;
     // Only a host that has crashed needs the delay.
-    watchdog::write_times(system, 0)?;
+    watchdog::write_settings(system, 0)?;
     let started = start_services(system);
-    watchdog::write_times(system, START_DELAY_SECONDS)?;
+    watchdog::write_settings(system, START_DELAY_SECONDS)?;
     started
 }
 

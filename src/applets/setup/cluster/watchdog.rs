@@ -37,13 +37,13 @@ pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
     run(system, "systemctl", &["enable", "sbd"])
 }
 
-pub(super) fn write_times(system: &dyn System, start_delay: u32) -> Result<(), Message> {
+pub(super) fn write_settings(system: &dyn System, start_delay: u32) -> Result<(), Message> {
     let before = read(system, SBD_SETTINGS)?.unwrap_or_default();
     let settings = SbdSettings(String::from_utf8_lossy(&before).into_owned());
     write(
         system,
         SBD_SETTINGS,
-        settings.with_our_times(start_delay).as_bytes(),
+        settings.with_our_values(start_delay).as_bytes(),
     )
 }
 
@@ -62,7 +62,7 @@ pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
     }
     // Without the longer limit, an sbd that is enabled later would not start.
     if read(system, DROP_IN)?.is_some() {
-        write_times(system, 0)?;
+        write_settings(system, 0)?;
     }
     delete(system, DROP_IN)?;
     delete(system, MODULES_FILE)

@@ -34,6 +34,12 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
                 &signed,
             );
         }
+        ("bash", ["-c", script, address]) if script.contains("/dev/tcp/") => {
+            let server = lab.with(|fleet| fleet.resolve(address))?;
+            if !lab.with(|fleet| fleet.ssh_path(host, &server)) {
+                return Some(Printed::fail(1, "connect: No route to host\n"));
+            }
+        }
         ("tee", [file]) => lab.put(host, file, &String::from_utf8_lossy(ctx.input)),
         ("od", ["-An", "-v", "-tu1", _, file]) => {
             let numbers: Vec<String> = lab
