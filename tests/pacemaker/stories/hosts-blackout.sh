@@ -6,5 +6,5 @@ for member in $NODES; do [ "$member" = $a ] || boots "$member"; done
 until_so "Pacemaker runs on $b" misses $b $a 2>/dev/null
 nothing_happens_for_a_while
 still_runs_on ''
-succeeds $b xen-migrate failover ALL --host $a --fleet --reason blackout --yes
+succeeds $b xen-migrate failover ALL --host $a --fleet --reason blackout --accept-old-data --yes
 until_so "$domu runs" runs_once
