@@ -3,6 +3,7 @@
 
 mod caps;
 mod chores;
+mod cluster;
 mod conditions;
 mod deaths;
 mod disks;
@@ -69,6 +70,9 @@ fn main() {
         }));
         trials.push(unshrunk(format!("scattered-{seed}"), move || {
             scattered::play(seed)
+        }));
+        trials.push(unshrunk(format!("cluster-{seed}"), move || {
+            cluster::play(seed)
         }));
     }
     // Without optimisation it takes most of a minute.
