@@ -115,18 +115,28 @@ fn trust_host_keys(system: &dyn System, peer: &AdmittedHost) -> Result<(), Messa
     let path = system.resolve(Path::new(ssh::KNOWN_HOSTS));
     let path = path.unwrap_or_else(|_| ssh::KNOWN_HOSTS.to_string());
     let file = system.real_path(&path);
+    let file_error = |why: io::Error| msg!("{}: {}", path, why);
     let mut lines = Vec::new();
     for name in &peer.names {
         let name = ssh::route(system, name)
             .unwrap_or_default()
             .name_in_known_hosts(name);
-        let mut known = host_keys::known(system, &file, &name);
-        if known.iter().any(|key| peer.is_replaced_host_key(key)) {
-            host_keys::forget(system, &file, &name)?;
+        let mut stale = host_keys::lines_for(system, &file, &name);
+        let known: Vec<String> = stale.iter().map(|line| host_keys::key_of(line)).collect();
+        stale.retain(|line| peer.is_replaced_host_key(&host_keys::key_of(line)));
+        // A key that root has just accepted is in use, wherever sshd keeps it.
+        stale.retain(|line| !accepted.contains(&host_keys::key_of(line)));
+        if !stale.is_empty() {
+            let before = system.read(Path::new(&path)).map_err(file_error)?;
+            system
+                .replace(
+                    Path::new(&path),
+                    &host_keys::without_trust(&before, &stale, &name),
+                )
+                .map_err(file_error)?;
             system.log(&format!(
                 "setup: the old host key of {name} is no longer trusted"
             ));
-            known.clear();
         }
         for key in accepted.iter().filter(|key| !known.contains(key)) {
             lines.push(format!("{name} {key}"));

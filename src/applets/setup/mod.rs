@@ -166,6 +166,12 @@ fn install(
     let peer = &args.host;
     let line = line_for_peer(context, args, us, public_key)?;
     let root = RootLogin::find_route(context.system, peer);
+    if args.rights == KeyRights::Fleet {
+        context.err(msg!(
+            "The key of {} has --fleet here, so this host's key gets it there too.",
+            peer
+        ));
+    }
     on_peer::install(context, args, &root, &line, public_key)?;
     ping::print_ping_line(context, us);
     let answer = RemoteHost::new(context.system, us, peer).ping();
