@@ -149,6 +149,12 @@ fn check_config_is_current(
     domu: &Domu<'_>,
 ) -> CommandResult<()> {
     let Some(note) = differing_config(domu) else {
+        if let Some(home) = domu.home().filter(|home| domu.on(home).is_none()) {
+            context.warn(msg!(
+                "Warning: {} does not answer, so an edit of the config there may be missing.",
+                home
+            ));
+        }
         return Ok(());
     };
     if locked

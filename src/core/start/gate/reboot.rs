@@ -8,15 +8,27 @@ use super::{Permit, StartFacts, read_only};
 use crate::core::drbd::Role;
 use crate::core::names::ResourceName;
 use crate::core::start::StartCause;
+use crate::core::start::claim::with_data_of_peers;
 use crate::core::storage::{all_resources_of, own_resources_of, why_unmanaged};
 use crate::msg;
 
 /// `None`: this is no such start, or a disk was not kept after all. The usual checks decide then.
 pub(super) fn permit(facts: &StartFacts<'_>) -> Option<Permit> {
-    let is_primary = |name: &ResourceName| {
-        facts
-            .replica(name)
-            .is_some_and(|it| it.role == Role::Primary)
+    // A Primary that cannot write may have been replaced by another host meanwhile.
+    let is_working_primary = |name: &ResourceName| {
+        facts.replica(name).is_some_and(|replica| {
+            let lacks_quorum = facts
+                .resource_config(name)
+                .is_some_and(|it| it.lacks_quorum(replica));
+            let has_data = with_data_of_peers(replica)
+                .volumes
+                .iter()
+                .all(|it| !it.disk.is_lost());
+            replica.role == Role::Primary
+                && replica.suspended.is_empty()
+                && !lacks_quorum
+                && has_data
+        })
     };
     let is_used_elsewhere = |name: &ResourceName| {
         facts.replica(name).is_some_and(|it| it.peer_is_primary())
@@ -26,7 +38,9 @@ pub(super) fn permit(facts: &StartFacts<'_>) -> Option<Permit> {
         && facts.domains.is_empty()
         && facts.lock_holder.is_none()
         && why_unmanaged(facts.disks).is_none()
-        && all_resources_of(facts.disks).into_iter().all(is_primary)
+        && all_resources_of(facts.disks)
+            .into_iter()
+            .all(is_working_primary)
         && !own_resources_of(facts.disks)
             .into_iter()
             .any(is_used_elsewhere)
