@@ -154,9 +154,9 @@ impl BatchRun<'_> {
         Ok(ReasonsToStayUp::new(found, self.resets()?, &self.here))
     }
 
-    /// Without a watchdog, no host is asked.
+    /// Without a cluster, no host is asked.
     fn resets(&self) -> CommandResult<Option<Resets>> {
-        if !cluster_status::our_config(self.context.system).is_some_and(|it| it.has_watchdog) {
+        if cluster_status::our_config(self.context.system).is_none() {
             return Ok(None);
         }
         let fleet = fleet::ask_all(self.context, &[]).map_err(inspection_failure)?;

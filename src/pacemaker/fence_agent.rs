@@ -123,7 +123,12 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
 
     // Both of a pair read the switches of both, so a silent one delays them alike.
     let mut to_read = ways.clone();
-    if survivor.is_some() {
+    let checks = SwitchChecks::read(system);
+    let was_silent = |way: &Way| checks.of(way).is_some_and(|it| !it.has_answered);
+    if table.ways_of(&us).into_iter().all(was_silent) {
+        // A BMC on a shared port is silent only for its own host.
+        guard.skip_switches_of(&us);
+    } else if survivor.is_some() {
         to_read.extend(table.ways_of(&us));
     }
     let has_silent_switch = !guard.read(&to_read).iter().all(WayReading::has_answered);

@@ -11,12 +11,13 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{HostName, has_host};
-use crate::core::power::{POWER_TAB, PowerTable, Way, WayReading, has_power};
+use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::peers;
+use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::peer::PeerFault;
 use crate::system::System;
@@ -117,6 +118,11 @@ impl<'a> Guard<'a> {
         readings.cloned().collect()
     }
 
+    /// Leaves the switches of this host out of the search for a swap.
+    pub(crate) fn skip_switches_of(&mut self, host: &HostName) {
+        self.living.retain(|it| !it.same_host(host));
+    }
+
     fn reading_of(&self, way: &Way) -> Option<&WayReading<'a>> {
         self.readings.iter().find(|it| ptr::eq(it.way, way))
     }
@@ -126,13 +132,25 @@ impl<'a> Guard<'a> {
     pub(crate) fn check_no_switch_is_swapped(&mut self, host: &HostName) -> CommandResult<()> {
         let table = self.table;
         // An order to a switch that is off can hit nobody.
-        if has_power(&self.read(&table.ways_of(host))) == Some(false) {
+        let own = self.read(&table.ways_of(host));
+        if has_power(&own) == Some(false) {
             return Ok(());
         }
+        // After a power failure, the BMC of the lost host is not off but silent.
+        let is_bmc_on = own
+            .iter()
+            .any(|it| it.way.needs_power_of_host() && it.answers.contains(&Power::On));
+        let heeds_silence = is_bmc_on && matches!(self.ground, Ground::Lost);
+        let checks = SwitchChecks::read(self.context.system);
         let mut of_living = Vec::from_iter(&table.ways);
         of_living.retain(|way| has_host(&self.living, &way.host) && !way.host.same_host(host));
         for reading in self.read(&of_living) {
-            if let Some(what) = reading.fault_if_host_is_up() {
+            let mut fault = reading.fault_if_host_is_up();
+            let used_to_answer = checks.of(reading.way).is_some_and(|it| it.has_answered);
+            if heeds_silence && used_to_answer && reading.way.needs_power_of_host() {
+                fault = fault.or(reading.complaints().pop());
+            }
+            if let Some(what) = fault {
                 let text = msg!(
                     "{}: {}\nThe hosts may be swapped in {}. Nothing is switched off.",
                     reading.way.host,
@@ -178,6 +196,7 @@ impl<'a> Guard<'a> {
 /// Refuses a host that is back in the cluster. Pacemaker never takes back the order to fence it.
 pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResult<ClusterStatus> {
     let until = system.clock() + TIME_TO_REJOIN;
+    let mut was_back = false;
     loop {
         let status = cluster_status::status(system)
             .ok_or_else(|| failed(msg!("Pacemaker does not answer")))?;
@@ -185,8 +204,14 @@ pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResu
             let text = msg!("{} is in the cluster, so it is not switched off.", host);
             return Err(Failure::new(Exit::Refused, text));
         }
+        let is_back = is_in_corosync(system, host);
+        // Both of a pair would go on at the same moment. The next attempt has new turns.
+        if was_back && !is_back {
+            return Err(failed(msg!("{} was back for a moment.", host)));
+        }
+        was_back = is_back;
         // One that stays unclean all the same has lost its Pacemaker.
-        if !is_in_corosync(system, host) || system.clock() >= until {
+        if !is_back || system.clock() >= until {
             return Ok(status);
         }
         system.sleep_uninterrupted(Duration::from_secs(1));

@@ -21,12 +21,12 @@ use std::time::Duration;
 /// Enough for a switch that takes several seconds.
 const TURN: Duration = Duration::from_secs(15);
 
-/// After a failure, the attempts of the two hosts no longer begin together.
-const TURN_AFTER_FAILURE: Duration = Duration::from_secs(60);
+/// After a failure, the attempts of the two hosts no longer begin together. The network may also
+/// just be back, and Corosync needs time to merge. Doubtful data always waits in these steps, in case
+/// the other host has had a failure.
+const SLOW_TURN: Duration = Duration::from_secs(45);
 
-/// If a switch answers again, the cluster's network may be back too. Corosync then needs about ten
-/// seconds. This also lets turn 1 pass, in case the other host has had no failure.
-const TIME_TO_MERGE: Duration = Duration::from_secs(30);
+const FIRST_DOUBTFUL_TURN: u32 = 2;
 
 /// Version 0.5.0 waits this much longer for a silent switch, which must not use up its lead.
 const LAG_OF_OLDER_AGENT: Duration = Duration::from_secs(10);
@@ -83,7 +83,11 @@ impl OwnData {
     }
 
     pub(crate) fn turn(self, is_first_host: bool) -> u32 {
-        let first_turn = if self == OwnData::Current { 0 } else { 2 };
+        let first_turn = if self == OwnData::Current {
+            0
+        } else {
+            FIRST_DOUBTFUL_TURN
+        };
         first_turn + u32::from(!is_first_host)
     }
 }
@@ -99,8 +103,8 @@ pub(crate) struct Attempt {
 impl Attempt {
     /// The time from the answers of the switches to the order.
     pub(crate) fn wait(&self) -> Duration {
-        if self.follows_failure {
-            TIME_TO_MERGE + TURN_AFTER_FAILURE * self.turn
+        if self.follows_failure || self.turn >= FIRST_DOUBTFUL_TURN {
+            SLOW_TURN * (self.turn + 1)
         } else if self.has_silent_switch && self.turn > 0 {
             LAG_OF_OLDER_AGENT + TURN * self.turn
         } else {
@@ -121,6 +125,11 @@ mod tests {
             has_silent_switch: false,
         };
         attempt.wait().as_secs()
+    }
+
+    #[test]
+    fn a_failure_does_not_cost_current_data_its_lead() {
+        assert!(seconds(Current, false, true) + 15 <= seconds(Doubtful, true, false));
     }
 
     #[test]

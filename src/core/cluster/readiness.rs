@@ -6,6 +6,7 @@ use super::switch_check::SwitchFault;
 use crate::core::advice::{Advice, Note};
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
+use crate::core::power::POWER_TAB;
 use crate::core::settings::{ACCEPT_BMC_ONLY, ACCEPT_ONE_NETWORK, advice_to_accept};
 use crate::core::stored_note::StoredNote;
 use crate::msg;
@@ -17,6 +18,8 @@ use serde::{Deserialize, Serialize};
 pub struct Readiness {
     /// Why power-tab.txt cannot be used.
     pub table_fault: Option<StoredNote>,
+    /// Each way of the table by its public name, with its host.
+    pub ways: Vec<(HostName, String)>,
     pub switch_faults: Vec<SwitchFault>,
     /// The hosts with a way that has worked when it was last asked.
     pub fenceable_hosts: Vec<HostName>,
@@ -29,6 +32,33 @@ pub struct Readiness {
     pub has_one_network: bool,
     pub accepts_bmc_only: bool,
     pub accepts_one_network: bool,
+}
+
+impl Readiness {
+    /// Whether the table has ways for the host, but not this one.
+    fn contradicts(&self, host: &HostName, way: &str) -> bool {
+        let mut own = self.ways.iter().filter(|(it, _)| it == host).peekable();
+        own.peek().is_some() && own.all(|(_, it)| it != way)
+    }
+}
+
+/// Finds a switch that two tables give to different hosts.
+pub(crate) fn swapped_lines(reports: &[&Readiness]) -> Option<Note> {
+    for (host, way) in reports.iter().flat_map(|it| &it.ways) {
+        for report in reports.iter().filter(|it| it.contradicts(host, way)) {
+            if let Some((other, _)) = report.ways.iter().find(|(_, it)| it == way) {
+                let what = msg!(
+                    "one host's {} gives {} to {}, and another's to {}",
+                    POWER_TAB,
+                    way.as_str(),
+                    host,
+                    other
+                );
+                return Some(what.into());
+            }
+        }
+    }
+    None
 }
 
 /// How a cluster is built.

@@ -20,7 +20,7 @@ pub(crate) struct WayCheck {
     asked_at: Moment,
     /// The hours until it is asked again.
     hours: u64,
-    has_answered: bool,
+    pub has_answered: bool,
     pub fault: Option<SwitchFault>,
 }
 

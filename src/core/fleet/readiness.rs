@@ -3,7 +3,7 @@
 use super::Fleet;
 use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
-use crate::core::cluster::readiness::{Layout, LayoutLimit, Readiness};
+use crate::core::cluster::readiness::{Layout, LayoutLimit, Readiness, swapped_lines};
 use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
@@ -67,7 +67,8 @@ impl Fleet {
     fn switch_faults(&self) -> Vec<Note> {
         let reports = self.readiness_reports();
         let mut seen = Vec::new();
-        let mut notes = Vec::new();
+        let tables = Vec::from_iter(reports.iter().map(|(_, it)| *it));
+        let mut notes = Vec::from_iter(swapped_lines(&tables));
         for fault in reports.iter().flat_map(|(_, it)| &it.switch_faults) {
             if seen.contains(&fault) || !self.is_online(&fault.host) {
                 continue;

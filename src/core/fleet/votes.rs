@@ -3,6 +3,7 @@
 
 use super::Fleet;
 use crate::core::advice::{Advice, Note};
+use crate::core::cluster::installation::Installation;
 use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::command::OwnCommand;
 use crate::core::names::{HostName, join};
@@ -27,22 +28,45 @@ impl Fleet {
         let Some(status) = self.cluster_status() else {
             return false;
         };
+        // Its Corosync can vote while its Pacemaker is stopped, so only the others are counted.
         let others = status.nodes.iter().filter(|it| !it.name.same_host(host));
-        let staying = others.filter(|node| node.has_vote() && !self.is_leaving(node));
-        let all = status.nodes.len();
-        let has_enough = all == 2 || staying.count() * 2 > all;
-        status.node(host).is_some_and(ClusterNode::has_vote)
-            && !(has_enough && self.has_vote_to_spare())
+        let mut voters = others.filter(|node| node.has_vote());
+        let has_enough = match status.nodes.len() {
+            2 => voters.any(|node| self.can_stay_alone(node)),
+            all => voters.filter(|node| !self.is_leaving(node)).count() * 2 > all,
+        };
+        status.node(host).is_some() && !has_enough
+    }
+
+    fn installation_on(&self, node: &ClusterNode) -> Option<&Installation> {
+        let mut reports = self.cluster_reports().into_iter();
+        let (_, report) = reports.find(|(host, _)| host.same_host(&node.name))?;
+        Some(&report.installation)
+    }
+
+    fn has_stray_sbd(&self, node: &ClusterNode) -> bool {
+        self.installation_on(node)
+            .is_some_and(|it| it.has_stray_sbd)
+    }
+
+    /// For one of a pair. Only its own word shows that it reaches the qdevice.
+    fn can_stay_alone(&self, node: &ClusterNode) -> bool {
+        let mut reports = self.cluster_reports().into_iter();
+        if reports.any(|(_, it)| it.installation.qdevice.is_some()) {
+            let qdevice = self
+                .installation_on(node)
+                .and_then(|it| it.qdevice.as_ref());
+            return qdevice.is_some_and(|it| it.is_connected);
+        }
+        !self.has_stray_sbd(node)
     }
 
     /// `None` if this host may reboot.
     pub(crate) fn resets_without_this_host(&self) -> Option<Resets> {
         let (us, report) = (&self.here.host, self.here.cluster.as_ref()?);
-        if !report.has_watchdog {
-            return None;
-        }
         // Corosync may still vote here, for hosts that could not be asked.
-        let is_unexplained = report.status.is_none() && report.maintenance.is_none();
+        let is_unexplained =
+            report.has_watchdog && report.status.is_none() && report.maintenance.is_none();
         if is_unexplained && self.cluster_status().is_none() && !self.have_all_answered() {
             let what = msg!("cannot check whether the cluster needs it for its quorum");
             return Some(Resets {
@@ -56,6 +80,7 @@ impl Fleet {
         // sbd stops with Pacemaker.
         let mut armed = Vec::from_iter(&self.cluster_status()?.nodes);
         armed.retain(|node| node.state == NodeState::Online && !node.name.same_host(us));
+        armed.retain(|node| report.has_watchdog || self.has_stray_sbd(node));
         if armed.is_empty() {
             return None;
         }

@@ -30,6 +30,11 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
     let keys = String::from_utf8_lossy(&keys);
     let (checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
 
+    for host in members {
+        for way in table.ways_of(host) {
+            readiness.ways.push((host.clone(), way.to_string()));
+        }
+    }
     for host in members.iter().filter(|host| !host.same_host(us)) {
         for way in table.ways_of(host) {
             let check = checks.of(way).filter(|it| !it.is_overdue(now));

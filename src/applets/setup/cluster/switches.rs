@@ -6,7 +6,7 @@ use crate::applets::setup::steps::SetupStep;
 use crate::core::advice::Note;
 use crate::core::cluster::config::ClusterConfig;
 use crate::core::cluster::plan::ClusterFacts;
-use crate::core::cluster::readiness::{Layout, Readiness};
+use crate::core::cluster::readiness::{Layout, Readiness, swapped_lines};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::message::Message;
@@ -62,6 +62,9 @@ pub(super) fn ask_everywhere(
             return Err(refusal(obstacles));
         }
         reports.push(readiness);
+    }
+    if let Some(note) = swapped_lines(&Vec::from_iter(&reports)) {
+        return Err(refusal(vec![note]));
     }
     Ok(reports)
 }
