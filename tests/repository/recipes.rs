@@ -74,6 +74,7 @@ impl Host {
     }
 
     fn succeeds(&self, recipe: &str, failing_step: &str) -> bool {
+        #[expect(clippy::disallowed_methods, reason = "the recipes are shell commands")]
         let output = Command::new("bash")
             .args(["-c", &format!("{TOOLS}{recipe}")])
             .env("FAILING", failing_step)

@@ -106,9 +106,9 @@ impl Fleet {
         for domu in self.domus_named(outcomes.keys().copied()) {
             let (host, outcome) = outcomes[&domu.name];
             if let Some(mut note) = outcome.why_down()
-                && !domu
+                && domu
                     .current_host()
-                    .is_some_and(|there| there.running_domain().is_some())
+                    .is_none_or(|there| there.running_domain().is_none())
                 && !domu.is_kept_off()
             {
                 if let Some(tried_on) = outcome.host() {
