@@ -379,7 +379,7 @@ mod tests {
             ended: Moment(50),
         };
         MetricsInput {
-            is_cluster_ready: None,
+            is_cluster_ready: Some(true),
             boot_state: Some(boot_state),
             daemon: Some(LockHolder::running("waiting")),
             state_file: Some(StateFile {

@@ -485,6 +485,11 @@ mod tests {
             MemberFacts {
                 has_pacemaker: true,
                 has_sbd: true,
+                watchdog_device: Some(WatchdogDevice {
+                    path: "/dev/watchdog".to_string(),
+                    exists: false,
+                    driver: None,
+                }),
                 switched_hosts: hosts.clone(),
                 sources: others
                     .clone()

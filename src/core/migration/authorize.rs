@@ -313,9 +313,17 @@ fn is_visit_from(entry: &StateEntry, host: &HostName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::testing::configured;
     use crate::core::drbd::{Connection, Fencing, Options};
     use crate::core::lock_holder::LockHolder;
     use crate::core::migration::testing::*;
+
+    /// The target's drbd.conf names the source, which it would otherwise refuse.
+    fn pair() -> (DomuSnapshot, DomuSnapshot) {
+        let (here, mut there) = crate::core::migration::testing::pair();
+        there.replicas[0].configured = configured("r0", &["dom0-a"]);
+        (here, there)
+    }
 
     fn arriving() -> DomuSnapshot {
         let (_, mut there) = pair();
@@ -588,6 +596,7 @@ mod tests {
             home: None,
         };
         let (_, mut end) = three_replicas();
+        end.replicas[0].configured = configured("r0", &["dom0-a", "dom0-c"]);
         for state in [MigrationState::Away, MigrationState::Passed] {
             for (host, primary, ok) in [
                 ("dom0-a", None, true),
