@@ -79,6 +79,11 @@ bmc_up b
 boots_alone b
 listen_to b
 roles a
+# The emulation is too slow to ask the switches while the cluster forms, so they are asked again.
+until_on a "[ -e /run/xen-migrate/switches.json ]" || fail "dom0-a does not ask its switches"
+until_on b "[ -e /run/xen-migrate/switches.json ]" || fail "dom0-b does not ask its switches"
+on b 'xen-migrate check'
+on a 'xen-migrate check'
 cluster_is_ready b
 until_on b "notes=\$(cibadmin --query --scope nodes) && [[ \$notes != *xen-drbd-old-data-r0* ]] || ! sleep 5" || fail "its data still counts as old"
 runs_only_on a
