@@ -121,7 +121,7 @@ pub(super) fn report_findings(
         result.left_off(domu, &why);
     }
     for domu in &selection.down_again {
-        let why = msg!("it has run since the death of {}", job.host());
+        let why = msg!("it last ran on a host that is up");
         result.left_off(domu, &msg!("{} is not started: {}", domu, why).into());
     }
     report_stopped_on_purpose(context, job, &selection.orphans, result);

@@ -88,7 +88,7 @@ pub(crate) fn find_orphans<'a>(
     {
         if job.is_unattended()
             && !orphans.counts_as_stopped_on_purpose(&domu.name)
-            && domu.has_gone_on_without(job.host())
+            && is_down_again(job, domu)
         {
             down_again.push(domu.name.clone());
         } else {
@@ -113,6 +113,17 @@ pub(crate) fn find_orphans<'a>(
         down_again,
         declaration,
     }
+}
+
+/// Whether the domU has run since this death, or was failed over after an earlier one and has only
+/// lost a further replica now.
+fn is_down_again(job: &Job, domu: &Domu<'_>) -> bool {
+    let has_outlived_earlier = job
+        .also_dead()
+        .iter()
+        .any(|host| domu.has_gone_on_without(host));
+    domu.has_gone_on_without(job.host())
+        || (has_outlived_earlier && domu.is_down_where_taken_over(job.host()))
 }
 
 /// drbd.conf does not name the peer of a `floating` resource. If that is lost, it may be a dead host.

@@ -70,12 +70,10 @@ pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
         ));
         return Ok(Exit::Done);
     }
-    let again = Advice::Do(msg!(
-        "The set-up is not complete. Repeat it: {}",
-        Message::command(command)
-    ));
+    let again = Advice::If(msg!("that is resolved"), command.to_string());
+    let incomplete = Note::new(msg!("The set-up is not complete."), [again]);
     install(setup, args, &facts, &config, signer.as_ref())
-        .map_err(|failure| failure.with_advice(again))?;
+        .map_err(|failure| failure.with_cause(incomplete))?;
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()

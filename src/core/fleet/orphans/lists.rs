@@ -135,13 +135,17 @@ impl Domu<'_> {
     /// Whether the list of an unseen host says that the domU should run there. Only a list that its
     /// host keeps current counts, because another may be from before the domU went home.
     pub(super) fn should_run_by_list_of_unseen_host(&self) -> bool {
+        self.should_run_by_list_of(|host| self.answer_status(host) != AnswerStatus::Answered)
+    }
+
+    pub(super) fn should_run_by_list_of(&self, is_meant: impl Fn(&HostName) -> bool) -> bool {
         let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
         let mut lists = inventories.flat_map(|inventory| &inventory.received_lists);
         lists.any(|(host, list)| {
             let should_run = list
                 .current_record(&self.name)
                 .is_some_and(|listed| listed.should_run && !self.is_namesake_in_list(host, listed));
-            should_run && list.is_kept_current && self.answer_status(host) != AnswerStatus::Answered
+            should_run && list.is_kept_current && is_meant(host)
         })
     }
 }

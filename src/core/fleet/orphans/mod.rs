@@ -33,6 +33,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::notes::StopMark;
+use crate::core::placement::Keeper;
 use crate::core::standby::selection::SkipReason;
 
 /// The orphans of some dead hosts, by what a failover does with them. Each is in exactly one of the
@@ -191,6 +192,17 @@ impl Domu<'_> {
             !on_host.disks.iter().any(DiskOnHost::is_shared)
                 && inventory.is_some_and(|it| on_host.is_declared_dead(host, &it.dead_hosts))
         })
+    }
+
+    /// Whether a survivor has taken the domU over, has let it go down since, and nothing hints that
+    /// it has run on `dead` instead.
+    pub(crate) fn is_down_where_taken_over(&self, dead: &HostName) -> bool {
+        let Keeper::TakeoverHost(keeper) = &self.placement.keeper else {
+            return false;
+        };
+        self.on(keeper).is_some_and(|there| !there.awaits_autostart)
+            && !self.state_entries().any(|entry| entry.host.same_host(dead))
+            && !self.should_run_by_list_of(|host| host.same_host(dead))
     }
 
     pub(crate) fn is_orphan(&self, dead: &[HostName]) -> bool {
