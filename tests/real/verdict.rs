@@ -279,7 +279,7 @@ fn the_gate_says_what_was_not_played_and_why() {
         (
             "exit 124",
             1,
-            "== FAILED: real (not finished in 41 minutes)",
+            "== FAILED: real (not finished in time)",
         ),
         ("exit 3", 1, "== FAILED: real (see above)"),
     ] {
@@ -313,6 +313,25 @@ fn the_gate_plays_the_packaged_program_when_the_builds_have_ended() {
     for step in ["tests", "real", "walks", "selftest", "in all"] {
         assert!(table.contains(&format!("  {step}")), "{ended}");
     }
+}
+
+#[test]
+fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
+    let ended = gate(
+        "gate-last",
+        &[
+            (
+                "bin/cargo",
+                "case \"$*\" in *'--test walks') sleep 1; touch walked ;; esac",
+            ),
+            (".ci/oldest-rust", "sleep 1; touch linted"),
+            (
+                "tests/real/run",
+                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 4050 ] && [ $REAL_END -lt 5120 ]",
+            ),
+        ],
+    );
+    assert_eq!(ended.out.lines().last(), Some("== all is well"), "{ended}");
 }
 
 #[test]
