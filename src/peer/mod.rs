@@ -30,6 +30,7 @@ pub(crate) mod reason;
 mod release;
 pub(crate) mod retry;
 pub(crate) mod root_login;
+pub(crate) mod root_program;
 pub(crate) mod ssh;
 mod text;
 

@@ -1,4 +1,4 @@
-//! Root's own ssh to a peer, with root's keys and config. Only `setup --install` uses it.
+//! Root's own ssh to a peer, with root's keys and config. Only `setup` and `disk` use it.
 
 use crate::core::login::sshd::SshdSettings;
 use crate::core::names::HostName;
@@ -70,7 +70,9 @@ impl<'a> RootLogin<'a> {
 
     /// The call for a command that reads `input`. ssh asks nothing.
     pub(crate) fn call_with_input(&self, command: &str, input: Vec<u8>) -> Call {
-        let mut call = self.call_with(&["-o", "BatchMode=yes"], command);
+        // A host that loses its power in a long step is noticed within a minute.
+        let options = ["-o", "BatchMode=yes", "-o", "ServerAliveInterval=15"];
+        let mut call = self.call_with(&options, command);
         call.stdin = Input::Bytes(input);
         call.with_time_limit(Duration::from_secs(300))
     }

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use super::admit::AdmittedHost;
 use super::cluster;
 use super::steps::{self, SetupStep, StepReport};
-use super::{PROGRAM, program_here};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -21,9 +20,9 @@ use crate::host::observe::hostname;
 use crate::migration;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
-use crate::peer::ssh::SshFailure;
+use crate::peer::root_program::{first_step, program_here, read_report, step_call};
+use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
-use crate::system::{Call, CallError, Output, To, shortened};
 
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;
@@ -191,52 +190,25 @@ impl<'a> FleetSetup<'a> {
         name: &HostName,
         program: Option<&String>,
     ) -> Result<(FoundHost<'a>, StepReport), Message> {
-        let system = self.context.system;
-        let mut login = RootLogin::find_route(system, name);
-        let programs = match program {
-            Some(program) => vec![program.clone()],
-            None => unique([
-                program_here(),
-                "/usr/bin/xen-migrate".to_string(),
-                PROGRAM.to_string(),
-            ]),
-        };
-        let mut may_ask = self.context.console.is_interactive();
-        for program in programs {
-            let mut output = system.run(&step_call(&login, &program, &SetupStep::Describe));
-            if may_ask && output.as_ref().is_ok_and(is_refused_login) {
-                may_ask = false;
-                if login.log_in_at_terminal() {
-                    output = system.run(&step_call(&login, &program, &SetupStep::Describe));
-                }
-            }
-            // That is the shell's code for a program that is not there.
-            if output
-                .as_ref()
-                .is_ok_and(|output| output.code() == Some(127))
-            {
-                continue;
-            }
-            let report = read_report(output)?;
-            let host = report
-                .host
-                .clone()
-                .ok_or_else(|| Message::join(report.problems.clone(), "; "))?;
-            if !name.is_address() && !host.same_host(name) {
-                return Err(msg!("it answers that it is {}", host));
-            }
-            let names = unique([host.clone(), name.clone()]);
-            return Ok((
-                FoundHost {
-                    host,
-                    names,
-                    login: Some(login),
-                    program,
-                },
-                report,
-            ));
+        let Context {
+            system, console, ..
+        } = self.context;
+        let contact = first_step(system, console, name, program, &SetupStep::Describe)?;
+        let report: StepReport = read_report(contact.output)?;
+        let host = report
+            .host
+            .clone()
+            .ok_or_else(|| Message::join(report.problems.clone(), "; "))?;
+        if !name.is_address() && !host.same_host(name) {
+            return Err(msg!("it answers that it is {}", host));
         }
-        Err(msg!("xen-drbd is not installed there, or needs --program"))
+        let found = FoundHost {
+            names: unique([host.clone(), name.clone()]),
+            host,
+            login: Some(contact.login),
+            program: contact.program,
+        };
+        Ok((found, report))
     }
 
     /// Creates the keys, installs each on all other hosts, and tests them. Where a login is denied,
@@ -426,31 +398,4 @@ impl<'a> FleetSetup<'a> {
             .console
             .print_with_advice(To::Err, &text, &[], ADVICE_INDENT);
     }
-}
-
-/// The command has only a checked path in it. All other data is on standard input.
-fn step_call(login: &RootLogin<'_>, program: &str, step: &SetupStep) -> Call {
-    let input = serde_json::to_vec(step).unwrap_or_default();
-    login.call_with_input(&format!("{program} setup ALL --step"), input)
-}
-
-/// Whether an sshd has answered, and a person might get in by answering ssh's questions.
-fn is_refused_login(output: &Output) -> bool {
-    let is_silence = SshFailure::of(&output.stderr).is_some_and(|failure| failure.is_silence());
-    output.code() == Some(255) && !is_silence
-}
-
-fn read_report(output: Result<Output, CallError>) -> Result<StepReport, Message> {
-    let output = output?;
-    // Root's shell may print something first.
-    let last_line = output.stdout.lines().last().unwrap_or_default();
-    if let Ok(report) = serde_json::from_str(last_line) {
-        return Ok(report);
-    }
-    let printed = shortened(output.stderr.trim().lines().last().unwrap_or_default(), 200);
-    Err(match output.code() {
-        Some(255) | None => msg!("root's own ssh does not work: {}", printed),
-        Some(2) => msg!("it has an older xen-migrate; upgrade it first"),
-        Some(_) => msg!("{} ({})", printed, output.status),
-    })
 }

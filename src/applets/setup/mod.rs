@@ -17,7 +17,7 @@ mod steps;
 mod way_back;
 
 use crate::applets::{ping, rename};
-use crate::cli::xen_migrate::{self, HostArgument, SetupArgs};
+use crate::cli::xen_migrate::{HostArgument, SetupArgs};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::key_lines::{KeyRights, key_line};
@@ -30,34 +30,14 @@ use crate::host::store::status_file;
 use crate::msg;
 use crate::peer::addresses::{self, SourceAddressError};
 use crate::peer::root_login::RootLogin;
+use crate::peer::root_program::program_here;
 use crate::peer::{PeerError, PeerFault, RemoteHost, failed_login, ssh};
 use crate::system::To;
-
-/// Where symlinks.sh puts the executable.
-const PROGRAM: &str = "/usr/local/bin/xen-migrate";
 
 /// The program in the forced command on the peer: `--program`, or the path on this host, because
 /// both are usually installed alike.
 fn program_on_peer(args: &PeerSetup) -> String {
     args.program.clone().unwrap_or_else(program_here)
-}
-
-/// The path of `xen-migrate` on this host: the link beside this executable, or else [`PROGRAM`].
-fn program_here() -> String {
-    link_beside_executable().unwrap_or_else(|| PROGRAM.to_string())
-}
-
-/// The path of `xen-migrate` in the folder of this executable. `None` unless that folder is named
-/// `bin`, the link exists, and its path needs no quotes in a shell.
-fn link_beside_executable() -> Option<String> {
-    let executable = std::env::current_exe().ok()?;
-    let folder = executable.parent()?;
-    let link = folder.join("xen-migrate");
-    if !folder.ends_with("bin") || !link.exists() {
-        return None;
-    }
-    // The path must pass the same check as a value of `--program`.
-    xen_migrate::program(link.to_str()?).ok()
 }
 
 /// This command, for a person to repeat it.

@@ -31,6 +31,7 @@ use crate::host::observe::{hostname, inspect};
 use crate::host::store::{migrate_tab, status_file};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
+use crate::peer::root_program::RootStep;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{PeerFault, RemoteHost, addresses, failed_login, host_keys};
 use crate::standby;
@@ -62,6 +63,10 @@ pub(super) enum SetupStep {
     /// Ask the switches for these hosts.
     AskSwitches(Vec<HostName>),
     Cluster(ClusterStep),
+}
+
+impl RootStep for SetupStep {
+    const ARGUMENTS: &str = "setup ALL --step";
 }
 
 /// What the steps find. Each fills in its own fields.

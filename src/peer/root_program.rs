@@ -1,0 +1,119 @@
+//! Runs `xen-migrate` on another host over root's own ssh, for `setup ALL` and `disk`. The step to
+//! do is JSON on standard input, and so is the report on standard output.
+
+use crate::cli::xen_migrate;
+use crate::core::message::Message;
+use crate::core::names::{HostName, unique};
+use crate::msg;
+use crate::peer::root_login::RootLogin;
+use crate::peer::ssh::SshFailure;
+use crate::system::{Call, CallError, Console, Output, System, shortened};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Where symlinks.sh puts the executable.
+const PROGRAM: &str = "/usr/local/bin/xen-migrate";
+
+/// The shell's exit code for a program that is not there.
+const NOT_FOUND: i32 = 127;
+
+pub(crate) trait RootStep: Serialize {
+    /// The arguments with which `xen-migrate` reads such a step.
+    const ARGUMENTS: &str;
+}
+
+/// A first step on a host, and the way to further ones.
+pub(crate) struct FirstContact<'a> {
+    pub login: RootLogin<'a>,
+    /// The path of `xen-migrate` there.
+    pub program: String,
+    pub output: Result<Output, CallError>,
+}
+
+/// Logs in to a host, and has it do the step. Without `program`, the usual paths are tried. The
+/// caller holds a lock, see [`RootLogin::log_in_at_terminal`].
+pub(crate) fn first_step<'a>(
+    system: &'a dyn System,
+    console: &dyn Console,
+    host: &HostName,
+    program: Option<&String>,
+    step: &impl RootStep,
+) -> Result<FirstContact<'a>, Message> {
+    let mut login = RootLogin::find_route(system, host);
+    let programs = match program {
+        Some(program) => vec![program.clone()],
+        None => unique([
+            program_here(),
+            "/usr/bin/xen-migrate".to_string(),
+            PROGRAM.to_string(),
+        ]),
+    };
+    let mut may_ask = console.is_interactive();
+    for program in programs {
+        let mut output = system.run(&step_call(&login, &program, step));
+        if may_ask && output.as_ref().is_ok_and(is_refused_login) {
+            may_ask = false;
+            if login.log_in_at_terminal() {
+                output = system.run(&step_call(&login, &program, step));
+            }
+        }
+        if !output.as_ref().is_ok_and(|it| it.code() == Some(NOT_FOUND)) {
+            return Ok(FirstContact {
+                login,
+                program,
+                output,
+            });
+        }
+    }
+    Err(msg!("xen-drbd is not installed there, or needs --program"))
+}
+
+/// The command has only a checked path in it. All other data is on standard input.
+pub(crate) fn step_call<S: RootStep>(login: &RootLogin<'_>, program: &str, step: &S) -> Call {
+    let input = serde_json::to_vec(step).unwrap_or_default();
+    login.call_with_input(&format!("{program} {}", S::ARGUMENTS), input)
+}
+
+pub(crate) fn is_silence(output: &Output) -> bool {
+    SshFailure::of(&output.stderr).is_some_and(|failure| failure.is_silence())
+}
+
+/// Whether an sshd has answered, and a person might get in by answering ssh's questions.
+fn is_refused_login(output: &Output) -> bool {
+    output.code() == Some(255) && !is_silence(output)
+}
+
+pub(crate) fn read_report<R: DeserializeOwned>(
+    output: Result<Output, CallError>,
+) -> Result<R, Message> {
+    let output = output?;
+    // Root's shell may print something first.
+    let last_line = output.stdout.lines().last().unwrap_or_default();
+    if let Ok(report) = serde_json::from_str(last_line) {
+        return Ok(report);
+    }
+    let printed = shortened(output.stderr.trim().lines().last().unwrap_or_default(), 200);
+    Err(match output.code() {
+        Some(255) | None => msg!("root's own ssh does not work: {}", printed),
+        Some(2) => msg!("it has an older xen-migrate; upgrade it first"),
+        Some(_) => msg!("{} ({})", printed, output.status),
+    })
+}
+
+/// The path of `xen-migrate` on this host: the link beside this executable, or else [`PROGRAM`].
+pub(crate) fn program_here() -> String {
+    link_beside_executable().unwrap_or_else(|| PROGRAM.to_string())
+}
+
+/// The path of `xen-migrate` in the folder of this executable. `None` unless that folder is named
+/// `bin`, the link exists, and its path needs no quotes in a shell.
+fn link_beside_executable() -> Option<String> {
+    let executable = std::env::current_exe().ok()?;
+    let folder = executable.parent()?;
+    let link = folder.join("xen-migrate");
+    if !folder.ends_with("bin") || !link.exists() {
+        return None;
+    }
+    // The path must pass the same check as a value of `--program`.
+    xen_migrate::program(link.to_str()?).ok()
+}
