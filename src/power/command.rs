@@ -26,7 +26,7 @@ pub(crate) fn run(context: Context<'_>, args: &PowerArgs) -> CommandResult {
 
 fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
     let readings = super::read(context.system, ways);
-    print_switches(context, &readings);
+    print_switches(context, host, &readings);
     match has_power(&readings) {
         Some(true) => context.out(msg!("{} is on.", host)),
         Some(false) => context.out(msg!("{} is off.", host)),
@@ -38,9 +38,9 @@ fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
     Ok(Exit::Done)
 }
 
-fn print_switches(context: Context<'_>, readings: &[WayReading<'_>]) {
+fn print_switches(context: Context<'_>, host: &HostName, readings: &[WayReading<'_>]) {
     for (switch, power) in readings.iter().flat_map(WayReading::switches) {
-        if let Some(why) = switch.why_read_only() {
+        if let Some(why) = switch.fault_of_line(host) {
             context.warn(msg!("Warning: {}: {}", switch.to_string(), why));
         }
         let switch = switch.to_string();
@@ -65,7 +65,7 @@ fn switch_on(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandRes
         }
     }
     let readings = super::read(system, ways);
-    print_switches(context, &readings);
+    print_switches(context, host, &readings);
     let mut answers = readings.iter().flat_map(|reading| &reading.answers);
     if !answers.all(|power| *power == Power::On) {
         return Err(failed(msg!(

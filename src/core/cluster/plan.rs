@@ -239,7 +239,11 @@ impl ClusterFacts {
     pub(crate) fn obstacles_to_maintenance(&self) -> Vec<Note> {
         let mut obstacles = Vec::from_iter(self.other_resources_would_stop());
         for host in self.other_online_nodes() {
-            obstacles.push(msg!("{} is still in the cluster, and could not be told.", host).into());
+            let what = msg!("{} is still in the cluster, and could not be told.", host);
+            let advice = msg!(
+                "If it has just died, try again when it is fenced. Otherwise stop Pacemaker on its console."
+            );
+            obstacles.push(Note::new(what, [Advice::Do(advice)]));
         }
         obstacles
     }

@@ -78,7 +78,7 @@ impl SwitchFault {
         let mut reasons = Vec::from_iter(reading.fault_if_host_is_up());
         reasons.extend(reading.complaints());
         for switch in &reading.way.switches {
-            let why = switch.why_read_only();
+            let why = switch.fault_of_line(&reading.way.host);
             reasons.extend(why.map(|why| msg!("{}: {}", switch.to_string(), why)));
         }
         (!reasons.is_empty()).then(|| SwitchFault {

@@ -94,33 +94,40 @@ impl Fleet {
         problems
     }
 
-    fn problems_of_whole_cluster(&self) -> Vec<Note> {
-        let mut notes = Vec::new();
-        let reports = self.cluster_reports();
-        let hosts_where = |is_meant: fn(&ClusterReport) -> bool| {
-            let mut hosts: Vec<&HostName> = reports
-                .iter()
-                .filter(|(_, it)| is_meant(it))
-                .map(|(host, _)| *host)
-                .collect();
-            // Every host is to print the same.
-            hosts.sort();
-            join(hosts, ", ")
-        };
+    /// Their names, sorted, because every host is to print the same.
+    fn members_where(&self, is_meant: fn(&ClusterReport) -> bool) -> String {
+        let reports = self.cluster_reports().into_iter();
+        let mut hosts =
+            Vec::from_iter(reports.filter(|(_, it)| is_meant(it)).map(|(host, _)| host));
+        hosts.sort();
+        join(hosts, ", ")
+    }
 
-        let maintenances = reports.iter().filter_map(|(_, it)| it.maintenance.as_ref());
-        if let Some(last) = maintenances.max_by_key(|it| it.until.0) {
-            let end = OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"));
-            let running = hosts_where(|report| report.status.is_some());
-            let what = if running.is_empty() {
-                last.description()
-            } else {
-                msg!("only partly in maintenance: Pacemaker runs on {}", running)
-            };
-            notes.push(Note::new(what, [end]));
+    /// What the cluster is, if any host has it in maintenance.
+    pub(crate) fn cluster_maintenance(&self) -> Option<Note> {
+        let reports = self.cluster_reports().into_iter();
+        let maintenances = reports.filter_map(|(_, it)| it.maintenance.as_ref());
+        let last = maintenances.max_by_key(|it| it.until.0)?;
+        let end = OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"));
+        let active = self.members_where(|it| it.status.is_some() || it.maintenance.is_none());
+        if active.is_empty() {
+            return Some(Note::new(last.description(), [end]));
         }
+        let what = msg!(
+            "only partly in maintenance: Pacemaker may run on {}",
+            active
+        );
+        let again = Advice::Do(msg!(
+            "To complete it, repeat the command that has begun it."
+        ));
+        Some(Note::new(what, [again, end]))
+    }
+
+    fn problems_of_whole_cluster(&self) -> Vec<Note> {
+        let mut notes = Vec::from_iter(self.cluster_maintenance());
+        let reports = self.cluster_reports();
         let without_quorum =
-            hosts_where(|report| report.status.as_ref().is_some_and(|it| !it.has_quorum));
+            self.members_where(|report| report.status.as_ref().is_some_and(|it| !it.has_quorum));
         if !without_quorum.is_empty() {
             let what = msg!(
                 "no quorum on {}: nothing fails over there, and a domU stalls if its standby dies",
@@ -138,7 +145,7 @@ impl Fleet {
                 msg!("its fencing is disabled or its resource is missing, so nothing fails over");
             notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
         }
-        let unprotected_hosts = hosts_where(|report| !report.unprotected.is_empty());
+        let unprotected_hosts = self.members_where(|report| !report.unprotected.is_empty());
         if !unprotected_hosts.is_empty() {
             let mut resources: Vec<&ResourceName> =
                 reports.iter().flat_map(|(_, it)| &it.unprotected).collect();
@@ -166,7 +173,7 @@ impl Fleet {
             let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
             return has_disks.then(|| Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
         };
-        if report.maintenance.is_some() {
+        if self.cluster_maintenance().is_some() {
             return None;
         }
         let Some(status) = &report.status else {

@@ -17,8 +17,9 @@ use std::{fmt, ptr};
 
 pub(crate) const POWER_TAB: &str = "/etc/xen/power-tab.txt";
 
-/// The only one of Pacemaker's own options that means something here.
+// The only ones of Pacemaker's own options that mean something here.
 const HOST_MAP: &str = "pcmk_host_map";
+const HOST_LIST: &str = "pcmk_host_list";
 
 /// The agents for management controllers, by the beginning of their names.
 const BMC_AGENTS: [&str; 10] = [
@@ -151,6 +152,46 @@ impl Switch {
         Device(parts.map(|part| part.map(String::from)))
     }
 
+    /// Pacemaker takes a host's outlet from a map such as `alpha:1;beta:2,3`. No agent reads that.
+    fn plug_in_host_map(&self, host: &HostName) -> Option<&str> {
+        let entries = self.option(&[HOST_MAP])?.split([';', ' ']);
+        let (_, plug) = entries
+            .filter_map(|entry| entry.split_once([':', '=']))
+            .find(|(name, _)| is_name_of(host, name))?;
+        Some(plug)
+    }
+
+    /// What the line itself shows to be wrong, whatever the switch answers.
+    pub(crate) fn fault_of_line(&self, host: &HostName) -> Option<Message> {
+        if let Some(list) = self.option(&[HOST_LIST])
+            && !list
+                .split([',', ';', ' '])
+                .any(|name| is_name_of(host, name))
+        {
+            return Some(msg!("its {} does not name {}", HOST_LIST, host));
+        }
+        if self.option(&[HOST_MAP]).is_some() {
+            match self.plug_in_host_map(host) {
+                None => {
+                    return Some(msg!(
+                        "its {} does not name {}; put ; between the hosts",
+                        HOST_MAP,
+                        host
+                    ));
+                }
+                mapped if mapped != self.plug() && !self.is_bmc() => {
+                    return Some(msg!(
+                        "its plug is not the one that its {} has for {}",
+                        HOST_MAP,
+                        host
+                    ));
+                }
+                Some(_) => {}
+            }
+        }
+        self.why_read_only()
+    }
+
     /// Why it would refuse an order, although it tells its state.
     pub(crate) fn why_read_only(&self) -> Option<Message> {
         let level = self.option(&["privlvl"])?.to_ascii_lowercase();
@@ -163,6 +204,10 @@ impl Switch {
     }
 }
 
+fn is_name_of(host: &HostName, word: &str) -> bool {
+    word.parse().is_ok_and(|name| host.same_host(&name))
+}
+
 impl AgentOption {
     /// Whether Pacemaker would keep it to itself, and not give it to the agent.
     pub(crate) fn is_for_pacemaker(&self) -> bool {
@@ -171,7 +216,7 @@ impl AgentOption {
 
     /// Whether it only says whose switch this is, which the table does too.
     pub(crate) fn is_about_hosts(&self) -> bool {
-        [HOST_MAP, "pcmk_host_list", "pcmk_host_check"].contains(&self.key.as_str())
+        [HOST_MAP, HOST_LIST, "pcmk_host_check"].contains(&self.key.as_str())
     }
 }
 

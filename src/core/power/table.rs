@@ -188,16 +188,12 @@ fn add_line(
     Ok(())
 }
 
-/// Pacemaker takes a host's outlet from a map such as `alpha:1;beta:2,3`. No agent reads that.
 fn plug_from_host_map(switch: &Switch, host: &HostName) -> Option<AgentOption> {
     if switch.plug().is_some() || switch.is_bmc() {
         return None;
     }
     let map = switch.options.iter().find(|it| it.key == HOST_MAP)?;
-    let entries = map.value.split([';', ' ']);
-    let (_, plug) = entries
-        .filter_map(|entry| entry.split_once([':', '=']))
-        .find(|(name, _)| name.parse().is_ok_and(|name| host.same_host(&name)))?;
+    let plug = switch.plug_in_host_map(host)?;
     why_refused("plug", plug).is_none().then(|| AgentOption {
         column: map.column,
         key: "plug".to_string(),
@@ -408,6 +404,22 @@ mod tests {
         ] {
             let table = parse(&format!("alpha {rest}")).unwrap();
             assert_eq!(table.ways[0].switches[0].plug(), plug, "{rest}");
+        }
+    }
+
+    #[test]
+    fn a_line_that_contradicts_itself_has_a_fault() {
+        for (rest, has_fault) in [
+            ("fence_ipmilan pcmk_host_list=beta,alpha.example", false),
+            ("fence_ipmilan pcmk_host_map=alpha:2", false),
+            ("fence_apc pcmk_host_map=beta:1;alpha:2", false),
+            ("fence_ipmilan pcmk_host_list=beta", true),
+            ("fence_apc pcmk_host_map=beta:1,alpha:2", true),
+            ("fence_apc pcmk_host_map=beta:1;alpha:2 plug=1", true),
+        ] {
+            let way = &parse(&format!("alpha {rest}")).unwrap().ways[0];
+            let fault = way.switches[0].fault_of_line(&way.host);
+            assert_eq!(fault.is_some(), has_fault, "{rest}");
         }
     }
 

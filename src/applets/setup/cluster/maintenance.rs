@@ -11,7 +11,7 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::cluster_maintenance;
-use crate::msg;
+use crate::{fleet, msg};
 
 pub(in crate::applets) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
     let system = context.system;
@@ -19,12 +19,19 @@ pub(in crate::applets) fn run(context: Context<'_>, args: &MaintenanceArgs) -> C
         let text = msg!("This host is in no cluster that xen-migrate has made.");
         return Err(Failure::new(Exit::Refused, text));
     }
-    if (args.time.is_some() || args.end) && !change(context, args)? {
+    let is_question = args.time.is_none() && !args.end;
+    if !is_question && !change(context, args)? {
         let text = msg!("This has not worked on the hosts above. It holds for all others.");
         return Err(Failure::new(Exit::PartlyFailed, text));
     }
-    context.out(match cluster_maintenance::read(system) {
-        Some(maintenance) => msg!("The cluster is {}.", maintenance.description()),
+    let state = if is_question {
+        let note = fleet::ask_all(context, &[])?.cluster_maintenance();
+        note.map(|note| note.what)
+    } else {
+        cluster_maintenance::read(system).map(|it| it.description())
+    };
+    context.out(match state {
+        Some(state) => msg!("The cluster is {}.", state),
         None => msg!("The cluster is not in maintenance."),
     });
     Ok(Exit::Done)
