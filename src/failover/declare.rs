@@ -8,10 +8,11 @@
 
 use super::abandoned;
 use super::cluster_checks::{self, ClusterVerdict};
+use super::job::Job;
 use crate::core::advice::Advice;
 use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
 use crate::core::message::Message;
@@ -19,11 +20,12 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{dead_hosts, history};
+use crate::host::store::{dead_hosts, history, status_file};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
@@ -103,6 +105,50 @@ pub(super) fn save_declaration(
         context.console.print_message(To::Warning, &text);
     }
     exit
+}
+
+/// For a host whose toolstack does not answer. A disk that is Primary here, and cannot have been so
+/// on the fenced host, has the newest data whichever domU it belongs to.
+pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResult<()> {
+    let system = context.system;
+    let us = hostname::host(system)?;
+    let drbd = inspect::drbd_state(system, &us);
+    let entries = status_file::read(system, &us)
+        .map_err(failed)?
+        .state_entries;
+    if entries
+        .iter()
+        .any(|it| it.state.is_in_flight() && it.host.same_host(job.host()))
+    {
+        return Ok(());
+    }
+    let mut primaries = Vec::new();
+    for configured in &drbd.conf.resources {
+        let is_written = drbd.kernel_replica(&configured.resource).is_some_and(|it| {
+            it.role == Role::Primary && it.is_up_to_date() && it.suspended.is_empty()
+        });
+        if is_written && !configured.options.two_primaries {
+            primaries.push(configured.resource.clone());
+        }
+    }
+    let disks = not_covered_earlier(system, &drbd, &primaries, job.host());
+    if !disks.is_empty() {
+        let declaration = Declaration {
+            hosts: job.dead.clone(),
+            disks: disks.into_iter().cloned().collect(),
+            is_unattended: true,
+            ..Declaration::default()
+        };
+        save_declaration(
+            Context {
+                reason: Some(&job.reason),
+                ..context
+            },
+            &us,
+            &declaration,
+        );
+    }
+    Ok(())
 }
 
 /// The disks for which no proof is sought, because this declaration must not cover them for `host`.

@@ -40,6 +40,7 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts, hostname};
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::maintenance;
 use crate::migration::verbosity::{self, VerbosityFilter};
 use crate::msg;
@@ -181,6 +182,12 @@ pub(crate) fn after_fence(
     let mut result = FailoverResult::default();
     if let Err(failure) = run_for_host(context, &job, &mut result) {
         result.problems.push(failure);
+        // A reboot may come before the next attempt.
+        if inspect_host(context).is_err()
+            && let Err(failure) = declare::save_for_primaries(context, &job)
+        {
+            result.problems.push(failure);
+        }
     }
     result
 }

@@ -28,9 +28,7 @@ pub(super) fn end(
     let vouched_for = if job.is_unattended() { &[] } else { dead };
     let status = cluster_status::status(system);
     // A cluster that runs the domUs itself has its own rules for absent hosts.
-    if status.as_ref().is_some_and(|status| !status.watches_hosts) {
-        return;
-    }
+    let is_left_to_cluster = status.as_ref().is_some_and(|status| !status.watches_hosts);
     let status = status.unwrap_or_default();
 
     // The handler's answer is the better end, because it also marks the peer as Outdated.
@@ -50,17 +48,21 @@ pub(super) fn end(
 
     let mut resumed: Vec<&ResourceName> = Vec::new();
     for stall in stalls::find(&drbd) {
-        let ended = if stall.waits_only_for_dead(&status, vouched_for) {
-            stall.end(system, us, &status)
-        } else if stall
+        let waits_for_these = stall
             .lost_links
             .iter()
-            .any(|link| dead.iter().any(|host| link.leads_to(host)))
-        {
+            .any(|link| dead.iter().any(|host| link.leads_to(host)));
+        let ended = if !is_left_to_cluster && stall.waits_only_for_dead(&status, vouched_for) {
+            stall.end(system, us, &status)
+        } else if !waits_for_these {
+            continue;
+        } else if is_left_to_cluster {
+            Err(msg!(
+                "Pacemaker must fence the host, or be told with stonith_admin --confirm"
+            ))
+        } else {
             let lost = join(stall.lost_links.iter().map(DrbdLink::display_name), ", ");
             Err(msg!("not all of these count as dead: {}", lost))
-        } else {
-            continue;
         };
         match ended {
             Ok(()) => resumed.push(stall.resource),
