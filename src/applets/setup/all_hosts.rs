@@ -256,13 +256,13 @@ impl<'a> FleetSetup<'a> {
     /// Creates the keys, and prints the lines that `--install` would add on each host.
     fn print_lines(&mut self, key_type: &str) -> Exit {
         let admitted = self.prepare(key_type);
-        let console = self.context.console;
+        let mut lines = Vec::new();
         let mut problems = Vec::new();
         for FoundHost { host, program, .. } in &self.hosts {
-            console.say(To::Machine, &format!("# {host}:{AUTHORIZED_KEYS}"));
+            lines.push(format!("# {host}:{AUTHORIZED_KEYS}"));
             for other in &admitted[host] {
                 match other.line(host, program) {
-                    Ok(line) => console.say(To::Machine, &line),
+                    Ok(line) => lines.push(line),
                     Err(why) => problems.push((host.clone(), why)),
                 }
             }
@@ -270,11 +270,16 @@ impl<'a> FleetSetup<'a> {
         for (host, why) in problems {
             self.print_problem(&host, why);
         }
+        // Installed as a whole, a part of the lines would take the other keys away.
         if self.has_problems {
-            Exit::PartlyFailed
-        } else {
-            Exit::Done
+            self.context
+                .err(msg!("No lines are printed, because some would be missing."));
+            return Exit::PartlyFailed;
         }
+        for line in lines {
+            self.context.console.say(To::Machine, &line);
+        }
+        Exit::Done
     }
 
     /// Creates the keys, and returns for each host the others that it has to admit. A host without
