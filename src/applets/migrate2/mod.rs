@@ -141,13 +141,24 @@ fn print_refusal(console: &dyn Console, why: &str) {
 }
 
 fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
-    let system = context.system;
-    // A config may contain passwords.
-    let shown = protocol::without_config(&request.to_string());
-    let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
-    // These are logged later: a list only if it has changed, and a command in its own words.
-    if !matches!(request.kind, RequestKind::TakeList | RequestKind::Run(_)) {
-        system.log(&format!("migrate2: {who} asks: {shown}"));
+    match request.kind {
+        // These only read, and a host that waits for something repeats them.
+        RequestKind::Ping
+        | RequestKind::Snapshot { .. }
+        | RequestKind::ShortSnapshot { .. }
+        | RequestKind::Snapshots { .. }
+        | RequestKind::Details(_)
+        | RequestKind::Inventory(_) => {}
+        // These are logged later: a list only if it has changed, and a command in its own words.
+        RequestKind::TakeList | RequestKind::Run(_) => {}
+        _ => {
+            // A config may contain passwords.
+            let shown = protocol::without_config(&request.to_string());
+            let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
+            context
+                .system
+                .log(&format!("migrate2: {who} asks: {shown}"));
+        }
     }
 }
 
