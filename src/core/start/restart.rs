@@ -67,6 +67,13 @@ pub(crate) fn differing_config(domu: &Domu<'_>) -> Option<Note> {
         return None;
     }
     let what = msg!("{} differs from the config on {}", here.path, home.host);
-    let sync = OwnCommand::CheckSyncDomu(&domu.name).as_fix_if(msg!("that one is right"));
-    Some(Note::new(what, [sync.on(home.host)]))
+    let (command, host) = if here.is_copy() {
+        (OwnCommand::CheckSyncDomu(&domu.name), home.host)
+    } else {
+        (OwnCommand::ReplaceConfig(&domu.name), domu.here().host)
+    };
+    Some(Note::new(
+        what,
+        [command.as_fix_if(msg!("that one is right")).on(host)],
+    ))
 }
