@@ -276,11 +276,7 @@ fn the_gate_says_what_was_not_played_and_why() {
             1,
             "== FAILED: real (not played, for want of time: 05-no; did not hold: 12-lost)",
         ),
-        (
-            "exit 124",
-            1,
-            "== FAILED: real (not finished in time)",
-        ),
+        ("exit 124", 1, "== FAILED: real (not finished in time)"),
         ("exit 3", 1, "== FAILED: real (see above)"),
     ] {
         let ended = gate("gate", &[("tests/real/run", stories)]);
@@ -327,7 +323,7 @@ fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
             (".ci/oldest-rust", "sleep 1; touch linted"),
             (
                 "tests/real/run",
-                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 4050 ] && [ $REAL_END -lt 5120 ]",
+                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 3900 ] && [ $REAL_END -lt 5120 ]",
             ),
         ],
     );
