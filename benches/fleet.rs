@@ -331,6 +331,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         drbd_addresses: vec![],
         maintenance: None,
         dead_hosts: vec![],
+        former_replicas: Vec::new(),
+        unfinished_disks: Vec::new(),
         guests_while_disconnected: Default::default(),
         failover_refusals: Default::default(),
         unmanaged_domains: vec![],

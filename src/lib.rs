@@ -13,6 +13,7 @@ pub mod autostart;
 mod batch;
 pub mod cli;
 pub mod core;
+mod disk;
 pub mod drbd;
 mod failover;
 mod fleet;

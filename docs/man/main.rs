@@ -97,12 +97,15 @@ fn verbs(program: &str, command: &Command) -> io::Result<String> {
         if verb.get_arguments().any(|arg| !arg.is_hide_set()) {
             man.render_options_section(&mut made)?;
         }
-        page += &format!(".SS {}\n", verb.get_name());
+        let outer_verbs = program.split(' ').skip(1);
+        let title = Vec::from_iter(outer_verbs.chain([verb.get_name()]));
+        page += &format!(".SS {}\n", title.join(" "));
         page += &without_preamble(&made)
             .replace(".SH SYNOPSIS\n", "")
             .replace(".SH DESCRIPTION\n", ".PP\n")
             .replace(".SH OPTIONS\n", "");
         page += &as_it_is(&after_help(verb));
+        page += &verbs(&format!("{program} {}", verb.get_name()), verb)?;
     }
     Ok(page)
 }

@@ -14,7 +14,7 @@ use crate::lifecycle;
 use crate::migration::recover;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
-use crate::{batch, failover, power, standby, status};
+use crate::{batch, disk, failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's
 /// list of domUs, the standbys are brought up to date afterwards.
@@ -60,6 +60,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             lifecycle::marks::resend_missed(context, domu, *verbosity);
             recovered
         }
+        XenMigrateVerb::Disk(args) => disk::run(context, args),
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),

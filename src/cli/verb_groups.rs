@@ -11,7 +11,7 @@ const XEN_MIGRATE: &[VerbGroup] = &[
     ),
     ("Start and stop:", &["start", "stop", "restart", "forget"]),
     ("After a failure:", &["recover", "failover", "power"]),
-    ("Set up:", &["init", "setup", "ping"]),
+    ("Set up:", &["init", "setup", "disk", "ping"]),
     ("Internal:", &["migrate2"]),
 ];
 

@@ -7,6 +7,7 @@
 use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, expected, host, reason, time,
 };
+use crate::cli::disk::{DISK_HELP, DiskArgs};
 use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, RESTART_HELP, START_HELP, STOP_HELP,
     StartArgs, StopArgs,
@@ -308,6 +309,9 @@ pub enum XenMigrateVerb {
         after_help = SETUP_HELP
     )]
     Setup(SetupArgs),
+    /// List, add, grow, move or rebuild the disks of domUs
+    #[command(after_help = DISK_HELP)]
+    Disk(DiskArgs),
 }
 
 impl XenMigrateVerb {

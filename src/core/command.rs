@@ -27,6 +27,7 @@ pub(crate) enum OwnCommand<'a> {
     // Inspecting and checking.
     Status,
     StatusOfFleet,
+    Disks,
     Where(&'a DomuName),
     History(&'a DomuName),
     /// `xen-migrate ping` to this host.
@@ -118,6 +119,7 @@ impl fmt::Display for OwnCommand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::Disks => write!(f, "xen-migrate disk"),
             OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
             OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
             OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),

@@ -16,7 +16,7 @@
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
 
-use crate::core::drbd::generation::{ROLE_BIT, VolumeUuids};
+use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT, VolumeUuids};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
@@ -46,9 +46,6 @@ pub struct DeadHost {
 /// every UUID that is compared with them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BitmapUuids(pub(super) Vec<u64>);
-
-/// The UUID of all new metadata (`UUID_JUST_CREATED`).
-const JUST_CREATED: u64 = 4;
 
 impl BitmapUuids {
     /// Whether any of these volumes has the absent peer's last generation as its current one.

@@ -26,6 +26,10 @@ pub(crate) enum Operation {
     Restart,
     Forget,
     ReplaceConfig,
+    DiskAdd,
+    DiskGrow,
+    DiskMove,
+    DiskRebuild,
 }
 
 impl Operation {
@@ -43,6 +47,10 @@ impl Operation {
             Operation::Restart => "restart",
             Operation::Forget => "forget",
             Operation::ReplaceConfig => "replace-config",
+            Operation::DiskAdd => "disk-add",
+            Operation::DiskGrow => "disk-grow",
+            Operation::DiskMove => "disk-move",
+            Operation::DiskRebuild => "disk-rebuild",
         }
     }
 }

@@ -43,10 +43,49 @@ pub(super) fn report_overlooked_domus(
     let dead = job.failed_hosts();
     report_incomplete_answers(context, fleet, dead, result);
     report_down_resources(context, job, fleet, dead, known, result);
+    report_unfinished_disks(context, job, fleet, known, result);
     report_floating_peers(context, dead, known, result);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, fleet, &job.dead, known);
+}
+
+/// The failover could judge them by a disk that is up, or the operator has excepted them.
+fn domus_without_need_of_report<'a>(job: &'a Job, known: &'a [Domu<'_>]) -> Vec<&'a DomuName> {
+    let judged = known
+        .iter()
+        .filter(|domu| domu.disks().any(|disk| disk.replica.is_up()));
+    judged.map(|domu| &domu.name).chain(&job.except).collect()
+}
+
+/// Reports the domUs whose old standby has left, and whose new one does not know them yet.
+fn report_unfinished_disks(
+    context: Context<'_>,
+    job: &Job,
+    fleet: &Fleet,
+    known: &[Domu<'_>],
+    result: &mut FailoverResult,
+) {
+    let mut handled = domus_without_need_of_report(job, known);
+    for disk in fleet
+        .inventories()
+        .into_iter()
+        .flat_map(|it| &it.unfinished_disks)
+    {
+        let needs_dead_host = disk
+            .sites
+            .iter()
+            .any(|site| has_host(job.failed_hosts(), &site.host));
+        for domu in &disk.domus {
+            if needs_dead_host && !handled.contains(&domu) {
+                handled.push(domu);
+                let why = msg!("the work on these disks is not finished: {}", disk.resource);
+                let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+                let note = Note::new(text, [OwnCommand::Disks.as_see()]);
+                report_not_tried(context, To::Err, [domu], note, result);
+            }
+        }
+    }
 }
 
 /// Reports each domU that has a resource with a dead host, if that resource is down on a host that
@@ -59,15 +98,7 @@ fn report_down_resources(
     known: &[Domu<'_>],
     result: &mut FailoverResult,
 ) {
-    let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
-    // The domUs that need no report: the failover could judge them by a disk that is up, the
-    // operator has excepted them, or they were reported for an earlier host.
-    let mut handled: Vec<&DomuName> = known
-        .iter()
-        .filter(has_a_disk_up)
-        .map(|domu| &domu.name)
-        .collect();
-    handled.extend(&job.except);
+    let mut handled = domus_without_need_of_report(job, known);
     for inventory in fleet.inventories() {
         // A resource may only seem to be down there. `report_incomplete_answers` has the errors.
         if !inventory.read_errors.is_empty() {

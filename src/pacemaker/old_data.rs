@@ -14,6 +14,7 @@ use crate::host::act::cluster_notes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::store::former_replicas;
 use crate::system::System;
 
 /// Writes the notes that no handler has written, as when the operator has resumed the writes.
@@ -62,12 +63,20 @@ fn remove_disproved(
     if notes.is_empty() {
         return Ok(());
     }
-    let drbd = inspect();
+    let (drbd, former) = (inspect(), former_replicas::read(system));
     for (resource, note) in notes {
         let Some(replica) = drbd.kernel_replica(&resource) else {
             continue;
         };
         let configured = drbd.configured_resource(&resource);
+        // DRBD says nothing about a host from which the replica has moved.
+        if former
+            .iter()
+            .any(|it| it.is_old_copy(&resource, &note.host))
+            && !configured.is_some_and(|it| it.has_host(&note.host))
+        {
+            continue;
+        }
         if !has_caught_up(replica) && !is_mirror_of_primary(&note.host, replica, configured) {
             continue;
         }

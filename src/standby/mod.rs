@@ -10,6 +10,7 @@
 
 pub(crate) mod configs;
 pub(crate) mod copies;
+mod former;
 mod own_list;
 pub(crate) mod receive;
 pub(crate) mod restore;

@@ -28,6 +28,7 @@ use crate::host::placement::end_starts_as_standby;
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
+use crate::standby::former;
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
@@ -40,6 +41,7 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
+    former::outdate_old_copies(system).map_err(failed)?;
     let problems = domu_lists::problems(system);
     for problem in &problems {
         if context.console.is_interactive() || !earlier_problems.contains(problem) {

@@ -14,7 +14,14 @@ const LONGER: [(&str, &str); 0] = [];
 const LAYERS: [&[&str]; 13] = [
     &["applets"],
     &["pacemaker"],
-    &["batch", "failover", "hotplug", "lifecycle", "status"],
+    &[
+        "batch",
+        "disk",
+        "failover",
+        "hotplug",
+        "lifecycle",
+        "status",
+    ],
     &["migration", "autostart", "power"],
     &["standby", "start"],
     &["fleet"],
@@ -324,6 +331,14 @@ fn the_changelog_begins_with_this_version() {
         .find_map(|line| line.strip_prefix("## "))
         .expect("a heading ## VERSION");
     assert_eq!(first.split(' ').next(), Some(env!("CARGO_PKG_VERSION")));
+}
+
+#[test]
+fn only_the_verb_disk_uses_its_decisions() {
+    for (name, text) in sources() {
+        let is_own = name.starts_with("src/disk/") || name.starts_with("src/core/disk/");
+        assert!(is_own || !text.contains("core::disk::"), "{name}");
+    }
 }
 
 /// Every Rust file below `src` with its text.

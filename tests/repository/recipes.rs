@@ -14,7 +14,6 @@ lvcreate() { step lvcreate && cp dev/vg0/web dev/vg0/web-backup; }
 lvremove() { step lvremove && rm dev/vg0/web-backup; }
 vgchange() { step vgchange; }
 xen-migrate() { step xen-migrate "$@"; }
-blockdev() { step blockdev && stat -c %s "$2"; }
 ssh() { step ssh && (cd "$1" && command "${@:2}"); }
 dd() { step dd && command dd "$@"; }
 gzip() { step gzip && command gzip "$@"; }
@@ -47,6 +46,7 @@ struct Host(TempDir);
 impl Host {
     fn new() -> Host {
         let host = Host(TempDir::new().unwrap());
+        host.write("calls", "");
         host.write("dstate", "UpToDate/UpToDate\n");
         // DRBD's metadata follows the data, and is more than a pipe holds.
         host.write("dev/vg0/web", &format!("new{}", "m".repeat(200_000)));
@@ -87,11 +87,11 @@ impl Host {
 }
 
 fn backup() -> String {
-    recipe("everyday.md", "lvcreate")
+    recipe("disks.md", "lvcreate")
 }
 
 fn restore() -> String {
-    recipe("everyday.md", "zcat")
+    recipe("disks.md", "zcat")
 }
 
 #[test]
@@ -100,8 +100,11 @@ fn a_backup_can_be_restored() {
     assert!(host.succeeds(&backup(), NO_STEP));
     assert!(!host.has_snapshot());
     assert!(host.succeeds(&restore(), NO_STEP));
-    assert_eq!(host.read(DEVICE), "new");
-    assert!(host.read("calls").ends_with("drbdadm secondary web\n"));
+    assert_eq!(host.read("backup/web.img"), host.read("dev/vg0/web"));
+    assert!(
+        host.read("calls")
+            .contains("disk add web2 --image backup/web.img ")
+    );
 }
 
 #[test]
@@ -121,18 +124,25 @@ fn a_failed_backup_keeps_the_last_image() {
 fn a_restore_ends_at_a_damaged_image_or_a_failed_step() {
     let host = Host::new();
     assert!(!host.succeeds(&restore(), NO_STEP));
-    assert!(!host.read("calls").contains("stop"));
+    assert!(!host.read("calls").contains("disk add"));
 
     assert!(host.succeeds(&backup(), NO_STEP));
-    for step in ["xen-migrate stop", "drbdadm primary", "blockdev", "dd"] {
-        assert!(!host.succeeds(&restore(), step), "{step}");
-        assert_eq!(host.read(DEVICE), "old", "{step}");
-    }
+    assert!(!host.succeeds(&restore(), "xen-migrate"));
+    assert_eq!(host.read(DEVICE), "old");
+}
+
+#[test]
+fn a_replica_is_attached_only_with_new_metadata() {
+    let (host, make) = (Host::new(), recipe("disks.md", "create-md"));
+    assert!(!host.succeeds(&make, "drbdadm create-md"));
+    assert!(!host.read("calls").contains("adjust"));
+    assert!(host.succeeds(&make, NO_STEP));
+    assert!(host.read("calls").contains("adjust"));
 }
 
 #[test]
 fn a_guest_is_copied_to_the_device_of_its_new_resource() {
-    let (host, copy) = (Host::new(), recipe("shared-storage.md", "web.img"));
+    let (host, copy) = (Host::new(), recipe("disks.md", "--force"));
     for step in ["drbdadm primary", "drbdadm sh-dev", "dd"] {
         assert!(!host.succeeds(&copy, step), "{step}");
         assert_eq!(host.read(DEVICE), "old", "{step}");

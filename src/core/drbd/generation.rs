@@ -10,6 +10,9 @@ use std::collections::BTreeSet;
 /// The lowest bit of a UUID. It holds the role, and is ignored when generations are compared.
 pub(crate) const ROLE_BIT: u64 = 1;
 
+/// The UUID of all new metadata (`UUID_JUST_CREATED`).
+pub(crate) const JUST_CREATED: u64 = 4;
+
 /// What the metadata of one volume has about one peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VolumeUuids {

@@ -7,6 +7,7 @@
 //! The enums for DRBD's own words, such as [`Role`] and [`Disk`], are in `states`.
 
 pub mod generation;
+pub(crate) mod layout;
 pub mod links;
 pub(crate) mod policies;
 mod replica;

@@ -5,12 +5,17 @@
 
 use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
+use crate::core::former_replica::was_replaced;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::Permit;
 use crate::core::status_file::StateEntry;
+use crate::msg;
 
 /// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
@@ -40,6 +45,7 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
     for disk in there.disks.iter() {
         // Other guests may use a shared or read-only disk, so its role says nothing of this domU.
         if !disk.is_shared() && !is_read_only(facts.local, disk.name()) {
+            check_is_not_replaced(facts, there, disk)?;
             check_disk(facts.domu.here(), there, disk)?;
         }
     }
@@ -94,6 +100,38 @@ fn is_read_only(local: &LocalFacts, name: &ResourceName) -> bool {
             .permit
             .as_ref()
             .is_ok_and(|permit| !is_claimed(permit))
+}
+
+/// Refuses if the replica here was replaced by this one, while its host was dead.
+fn check_is_not_replaced(
+    facts: &FailoverFacts<'_>,
+    there: &DomuOnHost<'_>,
+    disk_there: &DiskOnHost<'_>,
+) -> Result<(), FailoverRefusal> {
+    let (here, name) = (facts.domu.here(), disk_there.name());
+    let own = &facts.fleet.here.former_replicas;
+    let inventories = facts.fleet.inventories();
+    let is_replaced = inventories.iter().any(|it| {
+        it.host == *there.host && was_replaced(name, here.host, own, &it.former_replicas)
+    });
+    // Old data is better than a new replica that was never filled.
+    let is_unfilled = disk_there
+        .replica
+        .volumes
+        .iter()
+        .any(|it| it.disk == Disk::Inconsistent);
+    if is_replaced && !disk_there.may_be_on(here.host) && !is_unfilled {
+        let what = msg!(
+            "DRBD {} has moved away from this host, and {} has its data",
+            name,
+            there.host
+        );
+        return Err(FailoverRefusal::NotPermitted(Note::new(
+            what,
+            [OwnCommand::Disks.as_see()],
+        )));
+    }
+    Ok(())
 }
 
 /// Refuses if the other host is Primary for this disk, or sees a Primary other than this host.

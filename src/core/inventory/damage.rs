@@ -19,6 +19,8 @@ pub(crate) enum OwnFile {
     Cap(DomuName),
     DeadHosts,
     BootState,
+    DiskJob,
+    FormerReplicas,
     History,
     Maintenance,
     /// What this host keeps about the domU, such as its stop mark and its takeover.
@@ -80,6 +82,8 @@ impl OwnFile {
             OwnFile::Cap(domu) => msg!("{} may still be slowed by a migration", domu),
             OwnFile::DeadHosts => msg!("no host counts as dead until the next failover"),
             OwnFile::BootState => msg!("the decisions of xen-drbd-auto since the boot are lost"),
+            OwnFile::DiskJob => msg!("only the other hosts know of this work on a disk"),
+            OwnFile::FormerReplicas => msg!("a dead host that returns is not told of moved disks"),
             OwnFile::History => msg!("the history is incomplete"),
             OwnFile::Maintenance => msg!("this host stays in maintenance"),
             OwnFile::DomuNotes(domu) => msg!("it is not known whether {} should be off", domu),

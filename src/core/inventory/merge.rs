@@ -26,6 +26,8 @@ impl Inventory {
             damaged_marks,
             taken_over,
             dead_hosts,
+            former_replicas,
+            unfinished_disks,
             consistent_but_newest,
             guests_while_disconnected,
             failover_refusals,
@@ -82,6 +84,8 @@ impl Inventory {
         add_missing(&mut self.consistent_but_newest, consistent_but_newest);
         add_missing(&mut self.unmanaged_domains, unmanaged_domains);
         add_missing(&mut self.disk_users, disk_users);
+        add_missing(&mut self.unfinished_disks, unfinished_disks);
+        add_missing(&mut self.former_replicas, former_replicas);
 
         // Each part has a declaration with only the disks that it was asked about.
         for dead in dead_hosts {

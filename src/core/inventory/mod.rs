@@ -25,8 +25,10 @@ use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_list::ReceivedLists;
+use crate::core::drbd::layout::Site;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::former_replica::FormerReplica;
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
 use crate::core::inventory::notifier::Notifier;
@@ -146,6 +148,10 @@ pub struct Inventory {
     /// The hosts that count as dead here, each with the disks for which that still holds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_replicas: Vec<FormerReplica>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished_disks: Vec<UnfinishedDisk>,
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
@@ -298,6 +304,8 @@ pub struct Health {
     /// DRBD's module has `usermode_helper=disabled`, so it calls no handlers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_helper: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nested_groups: Vec<NestedGroup>,
     /// The resources that drbd.conf has for the domUs in question.
     pub resources: Vec<ResourceSnapshot>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
@@ -372,6 +380,23 @@ pub struct Health {
     /// The snapshots of the domUs in question.
     #[serde(rename = "ends")]
     pub snapshots: Vec<DomuSnapshot>,
+}
+
+/// The part of a job of `disk` that other commands read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfinishedDisk {
+    pub(crate) resource: ResourceName,
+    pub(crate) command: String,
+    pub(crate) domus: Vec<DomuName>,
+    pub(crate) sites: Vec<Site>,
+}
+
+/// A volume group inside a guest's disk, which the LVM of Dom0 sees.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NestedGroup {
+    pub resource: ResourceName,
+    pub device: String,
+    pub group: String,
 }
 
 /// An `after-sb` option of a resource, with its value.

@@ -35,6 +35,7 @@
 
 mod elements;
 mod host_section;
+pub(crate) mod layout;
 mod local_resource;
 mod terms;
 

@@ -80,7 +80,7 @@ fn end_name(section: Node<'_, '_>) -> String {
 }
 
 /// Whether a name is one like `_this_host`, which means another host on each.
-fn is_placeholder(name: &str) -> bool {
+pub(super) fn is_placeholder(name: &str) -> bool {
     name.starts_with('_')
 }
 
@@ -98,7 +98,7 @@ fn addresses_of(section: Node<'_, '_>, connection: Option<Node<'_, '_>>) -> Vec<
 }
 
 /// The address in a `host` element. One that stands for any address says nothing.
-fn address_in(host: Node<'_, '_>) -> Option<SocketAddr> {
+pub(super) fn address_in(host: Node<'_, '_>) -> Option<SocketAddr> {
     let element = children_named(host, "address").next()?;
     let address: IpAddr = element.text()?.trim().parse().ok()?;
     let port = element.attribute("port")?.parse().ok()?;

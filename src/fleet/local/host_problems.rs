@@ -8,6 +8,7 @@ use crate::core::names::DomuName;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::login_sessions;
+use crate::host::store::disk_jobs;
 use crate::host::store::{domu_lists, settings};
 use crate::msg;
 use crate::system::System;
@@ -50,6 +51,7 @@ impl LocalStatus {
     /// * failed disks of domUs that are not listed,
     /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
+    /// * unfinished work of `disk`,
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
     /// * domUs in login sessions.
@@ -57,6 +59,7 @@ impl LocalStatus {
         let mut problems = self.failed_disk_problems();
         problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
+        problems.extend(disk_jobs::problems(system));
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             let own_list = self.host_state.own_list(system);

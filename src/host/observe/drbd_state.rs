@@ -35,7 +35,7 @@ pub(crate) fn read_drbd_conf(system: &dyn System, host: &HostName) -> DrbdState 
 
 /// Like [`read_drbd_conf`], for a caller that has run [`drbd::argv::dump_xml`] itself. The version,
 /// and which devices are in 8.4 compatibility mode, are still read from the kernel.
-pub(super) fn parse_drbd_conf(
+pub(crate) fn parse_drbd_conf(
     system: &dyn System,
     host: &HostName,
     dump: Result<Output, CallError>,

@@ -10,6 +10,7 @@ use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
+use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{conflicts, hotplug_script, login_sessions};
 use crate::host::store::autostart_files;
@@ -98,6 +99,7 @@ pub(super) fn inspect(
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
         disable_sendpage: boolean_parameter(system, DISABLE_SENDPAGE_PARAMETER),
+        nested_groups: nested_groups::find(system, drbd, configs),
         has_no_helper: system
             .read(Path::new(USERMODE_HELPER_PARAMETER))
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),

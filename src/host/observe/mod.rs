@@ -26,6 +26,7 @@ pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod login_sessions;
 pub(crate) mod lvm;
+mod nested_groups;
 mod pci;
 pub(crate) mod placement;
 pub(crate) mod readiness;

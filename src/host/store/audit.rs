@@ -7,8 +7,8 @@
 use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::host::store::{
-    autostart_files, caps, dead_hosts, domu_lists, domu_notes, history, maintenance,
-    rewritten_uuids, shutdown_list, status_file,
+    autostart_files, caps, dead_hosts, disk_jobs, domu_lists, domu_notes, former_replicas, history,
+    maintenance, rewritten_uuids, shutdown_list, status_file,
 };
 use crate::msg;
 use crate::system::System;
@@ -37,8 +37,10 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     autostart_files::audit(&mut audit);
     caps::audit(&mut audit);
     dead_hosts::audit(&mut audit);
+    disk_jobs::audit(&mut audit);
     domu_lists::audit(&mut audit);
     domu_notes::audit(&mut audit);
+    former_replicas::audit(&mut audit);
     history::audit(&mut audit);
     maintenance::audit(&mut audit);
     rewritten_uuids::audit(&mut audit);

@@ -307,7 +307,8 @@ impl Lab {
 
     /// Pulls the plug of a host, and boots a new machine with its name and address. That has Xen,
     /// DRBD with the same configuration, and xen-drbd, and root of the other hosts may log in. Its
-    /// disks are blank, and it has no keys, no table and no domU configs.
+    /// disks are blank, and it has no keys, no table and no domU configs. In a fleet with
+    /// storage, it has neither volumes nor resources.
     pub fn replace_host(&self, name: &str) {
         self.with(|f| {
             f.power_off(name);
@@ -319,11 +320,16 @@ impl Lab {
             }
             let host = f.host_mut(name);
             host.files.erase();
+            host.groups.clear();
+            host.volumes.clear();
             host.syslog.clear();
             host.hotplug_log.clear();
             host.root_ssh = true;
         });
         self.install(name);
+        if self.with(|f| f.has_storage) {
+            self.with(|f| f.add_storage());
+        }
         self.with(|f| f.boot(name));
     }
 
@@ -371,6 +377,7 @@ impl Lab {
                 implicit: volumes.len() == 1,
                 port: 7788 + f.resources.len() as u16,
                 sync_takes: 3000,
+                bytes: 0,
                 on: Default::default(),
                 stacked: Vec::new(),
                 volumes,

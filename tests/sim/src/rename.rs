@@ -1,5 +1,5 @@
-//! `rename OLD NEW`: a host gets another name, in drbd.conf and in the resolver as well. No file of
-//! any host changes.
+//! `rename OLD NEW`: a host gets another name, in drbd.conf and in the resolver as well. No other
+//! file changes.
 
 use crate::Lab;
 use crate::model::{Files, Fleet};
@@ -27,6 +27,9 @@ pub fn rename_host(lab: &Lab, old: &str, new: &str) -> Result<(), String> {
             renamed.host_mut(name).files =
                 moved(&host.files, name).map_err(|why| why.to_string())?;
         }
+        for host in renamed.hosts.values_mut() {
+            rename_in_drbd_conf(&mut host.files, old, new).map_err(|why| why.to_string())?;
+        }
         renamed.journal = std::mem::take(&mut fleet.journal);
         *fleet = renamed;
         Ok(())
@@ -42,4 +45,14 @@ fn moved(files: &Files, name: &str) -> io::Result<Files> {
     let new = old.with_file_name(name);
     fs::rename(old, &new)?;
     Ok(Files::Folder(new.join("root")))
+}
+
+fn rename_in_drbd_conf(files: &mut Files, old: &str, new: &str) -> io::Result<()> {
+    for name in files.list("/etc/drbd.d").unwrap_or_default() {
+        let path = format!("/etc/drbd.d/{name}");
+        if let Some(text) = files.text(&path) {
+            files.write(&path, text.replace(old, new).as_bytes(), 0o644)?;
+        }
+    }
+    Ok(())
 }

@@ -2,7 +2,6 @@
 //! all bad results together.
 
 use std::fmt::Debug;
-use std::ops::Range;
 
 /// A bad result: what is wrong, and the journal of the run.
 pub struct BadResult {
@@ -17,7 +16,7 @@ pub struct BadResult {
 /// To run one case alone: `ONLY="57 Cut" cargo test --profile long -p walks NAME -- --nocapture`.
 pub fn walk<W: Copy + Debug>(
     what: &str,
-    events: Range<u64>,
+    events: impl IntoIterator<Item = u64>,
     faults: &[W],
     least: u32,
     accident: impl Fn(u64, W) -> Result<(), BadResult>,

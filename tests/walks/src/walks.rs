@@ -7,6 +7,7 @@
 mod accidents;
 mod batch;
 mod claim;
+mod disk;
 mod interleavings;
 mod leftovers;
 mod migration;

@@ -35,6 +35,7 @@ pub(super) fn check(
         findings.push(warning_of(facts, host, "login", &problem));
     }
     check_one_key_for_each_peer(host, health, findings);
+    check_nested_groups(host, health, findings);
     hotplug::check_xendomains(facts, inventory, health, findings);
     hotplug::check_block_drbd(facts, inventory, health, findings);
     // "seen" is the word in `--json` for what the host could not read.
@@ -134,6 +135,22 @@ fn check_one_key_for_each_peer(host: &HostName, health: &Health, findings: &mut 
             host
         ));
         findings.push(Finding::warning(host, "key", Note::new(what, [advice])));
+    }
+}
+
+fn check_nested_groups(host: &HostName, health: &Health, findings: &mut Vec<Finding>) {
+    for nested in &health.nested_groups {
+        let what = msg!(
+            "its LVM sees the guest's volume group {} in DRBD {}, and blocks that disk if it activates the group",
+            nested.group,
+            nested.resource
+        );
+        let pattern = format!("\"r|^{}$|\"", nested.device);
+        let advice = Advice::Do(msg!(
+            "Add {} to global_filter in /etc/lvm/lvm.conf, on all hosts of that disk.",
+            pattern
+        ));
+        findings.push(Finding::warning(host, "lvm", Note::new(what, [advice])));
     }
 }
 

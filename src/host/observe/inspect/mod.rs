@@ -34,7 +34,7 @@ use std::rc::Rc;
 
 pub(crate) use crate::host::observe::domu_snapshot::SnapshotPurpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
-pub(crate) use crate::host::observe::drbd_state::{DrbdState, read_drbd_conf};
+pub(crate) use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
 pub(crate) use cache::HostStateCache;
 pub(crate) use error::InspectError;
 

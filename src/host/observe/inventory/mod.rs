@@ -20,6 +20,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
+use crate::host::store::{disk_jobs, former_replicas};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -149,6 +150,8 @@ pub(crate) fn take_inventory(
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
     Ok(Inventory {
+        unfinished_disks: disk_jobs::read_all(system),
+        former_replicas: former_replicas::read(system),
         marks,
         stalled_resyncs,
         // A stop mark is among the domU's notes, so it is damaged if those cannot be read.

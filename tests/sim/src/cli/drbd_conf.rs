@@ -1,4 +1,4 @@
-//! What an admin would do by editing drbd.conf, which the lab does not read.
+//! Shortcuts for what an admin would do on each host.
 
 use super::{Fault, host_of};
 use sim::Lab;
@@ -36,6 +36,9 @@ pub fn add_resource(lab: &Lab, name: &ResourceName, words: &[String]) -> Result<
         ..Conf::default()
     };
     lab.resource_of(name.as_str(), &[minor], &hosts, conf);
+    if fleet.has_storage {
+        lab.with(|fleet| fleet.add_storage());
+    }
     lab.pass(10_000);
     Ok(minor)
 }

@@ -75,7 +75,7 @@ enum Preset {
     Five,
     /// Two hosts, two domUs on logical volumes of one resource with two Primaries
     Lvm,
-    /// The pair before its first migration: no keys, no table, the domU is stopped
+    /// The pair before its first migration: no keys, no table and no disk
     Fresh,
 }
 
@@ -149,19 +149,21 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             lab.configure(&resource.name, |conf| conf.fencing = Fencing::Stonith);
         }
     }
+    lab.with(|fleet| fleet.add_storage());
     let folder = as_fault(Folder::make(&new.target, lab, &build::programs(tool)?))?;
     as_fault(folder.set_pace(new.pace))?;
     Ok(folder)
 }
 
-/// Takes the pair back to where docs/first-migration.md begins: there are no keys, and only the
+/// Takes the pair back to where docs/first-migration.md begins: there is no key or disk, and only the
 /// domU's home has its config.
 fn before_setup(lab: Lab) -> Lab {
     let has_xl = lab.with(|fleet| fleet.host("dom0-alpha").xl.is_some());
     let toolstack = if has_xl { "xl" } else { "xm" };
     lab.run("dom0-alpha", &[toolstack, "destroy", "web"]);
-    lab.run("dom0-alpha", &["drbdadm", "secondary", "web"]);
     lab.with(|fleet| {
+        fleet.resources.clear();
+        fleet.acknowledged.clear();
         for host in fleet.hosts.values_mut() {
             let key = format!("/root/.ssh/xen-migrate-{}", host.name);
             for path in [

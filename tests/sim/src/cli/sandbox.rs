@@ -14,7 +14,7 @@ use std::{fs, io};
 pub const MARKER: &str = ".xen-drbd-lab";
 
 /// The directories that are the simulated host's.
-const OWN_DIRECTORIES: [&str; 5] = ["etc/xen", "etc/default", "root", "tmp", "var"];
+const OWN_DIRECTORIES: [&str; 6] = ["etc/xen", "etc/drbd.d", "etc/default", "root", "tmp", "var"];
 
 /// Directories of the host that each boot deletes, which a mount would not survive.
 const OWN_LINKS: [&str; 2] = ["run/xen-migrate", "run/xen-drbd-auto"];

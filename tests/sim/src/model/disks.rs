@@ -243,6 +243,9 @@ impl Fleet {
             replica.broken = false;
             replica.blank = true;
             self.log(format!("{host}: {resource} has a new disk"));
+            self.change_volumes(host, resource, |it| {
+                (it.metadata_end, it.has_held_data) = (None, false)
+            });
             self.detach(host, resource);
         }
     }

@@ -6,6 +6,7 @@
 
 use crate::model::disks::FencingFlag;
 use crate::model::net_options::Net;
+use crate::model::resource_files::ResourceFile;
 use crate::model::stacked::Stacked;
 use crate::model::writes::Writes;
 use crate::model::{Fleet, Millis, fencing};
@@ -32,6 +33,9 @@ pub struct Resource {
     pub port: u16,
     /// How long a resync takes.
     pub sync_takes: Millis,
+    /// The size of each device, in a fleet with storage.
+    #[serde(default)]
+    pub bytes: u64,
     pub on: BTreeMap<String, Replica>,
     /// The volumes and images on its first volume.
     #[serde(default)]
@@ -113,6 +117,12 @@ impl Default for Conf {
 pub struct Replica {
     /// DRBD 9: the host's node id.
     pub node_id: u32,
+    /// As it was last read, in a fleet with storage.
+    #[serde(default)]
+    pub file: Option<ResourceFile>,
+    /// The host's files do not have the resource yet, or no longer.
+    #[serde(default)]
+    pub is_undefined: bool,
     /// The options in the config file.
     pub configured: Conf,
     /// The options in force.
@@ -282,6 +292,8 @@ impl Replica {
     pub fn new(node_id: u32, configured: Conf, volumes: usize, generation: u64) -> Replica {
         Replica {
             node_id,
+            file: None,
+            is_undefined: false,
             options: configured.clone(),
             configured,
             up: false,
@@ -727,15 +739,11 @@ impl Fleet {
 
     /// Adds the connections of the config file that the kernel does not have yet.
     pub fn learn_peers(&mut self, host: &str, resource: &str) {
+        self.forget_former_peers(host, resource);
+        let others = self.other_hosts(host, resource);
         let Some(resource) = self.resource_mut(resource) else {
             return;
         };
-        let others: Vec<String> = resource
-            .on
-            .keys()
-            .filter(|other| *other != host)
-            .cloned()
-            .collect();
         let volumes = resource.volumes.len();
         let Some(replica) = resource.on.get_mut(host) else {
             return;

@@ -5,6 +5,7 @@ mod cpu;
 pub use cpu::Cpu;
 
 use crate::hotplug::HotplugState;
+use crate::model::lvm::{Group, LogicalVolume};
 
 use crate::model::{Domain, Fleet, Millis, Pid};
 use serde::{Deserialize, Serialize};
@@ -82,6 +83,10 @@ pub struct Host {
     pub domains: Vec<Domain>,
     pub next_domid: u32,
     pub files: Files,
+    #[serde(default)]
+    pub groups: Vec<Group>,
+    #[serde(default)]
+    pub volumes: Vec<LogicalVolume>,
     pub locks: BTreeMap<String, Lock>,
     /// Only processes of xen-drbd, and `xl migrate` on both hosts.
     pub processes: Vec<Process>,
@@ -185,6 +190,8 @@ impl Host {
             domains: Vec::new(),
             next_domid: 1,
             files: Files::Memory(BTreeMap::new()),
+            groups: Vec::new(),
+            volumes: Vec::new(),
             locks: BTreeMap::new(),
             processes: Vec::new(),
             sshd: true,
@@ -327,7 +334,7 @@ impl Fleet {
         host.files.forget_below("/run/");
         let up = host.drbd_at_boot;
         self.log(format!("{name}: booted"));
-        if up {
+        if up && self.read_resource_files(name).is_ok() {
             for resource in self.resources_of(name) {
                 self.drbd_up(name, &resource);
             }
@@ -338,7 +345,7 @@ impl Fleet {
     pub fn resources_of(&self, host: &str) -> Vec<String> {
         self.resources
             .iter()
-            .filter(|r| r.on.contains_key(host))
+            .filter(|r| r.is_in_file_of(host))
             .map(|r| r.name.clone())
             .collect()
     }

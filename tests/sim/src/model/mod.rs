@@ -12,8 +12,10 @@ mod generations;
 mod handshake;
 pub mod hosts;
 pub mod links;
+pub mod lvm;
 pub mod net_options;
 mod quorum;
+pub mod resource_files;
 pub mod stacked;
 pub mod sync;
 pub mod time;
@@ -72,6 +74,9 @@ pub struct Fleet {
     /// Whether drbd.conf has the handlers of docs/pacemaker.md.
     #[serde(default)]
     pub has_handlers: bool,
+    /// Whether the resources are in files, and on logical volumes.
+    #[serde(default)]
+    pub has_storage: bool,
     /// The handler calls that DRBD has not made yet.
     #[serde(default)]
     pub handler_calls: Vec<HandlerCall>,

@@ -64,7 +64,7 @@ impl Fleet {
     pub fn other_hosts(&self, host: &str, resource: &str) -> Vec<String> {
         self.resource(resource)
             .into_iter()
-            .flat_map(|resource| resource.on.keys())
+            .flat_map(|resource| resource.hosts_in_file_of(host))
             .filter(|other| *other != host)
             .cloned()
             .collect()

@@ -236,7 +236,7 @@ impl Fleet {
     /// The files of sysfs and `/proc` that tell of all this, by path. The entries in `slaves` and
     /// `holders` are links on a real host. With a `device`, those of other devices may be left out.
     pub fn block_files(&self, host: &str, device: Option<&str>) -> BTreeMap<String, String> {
-        let mut files = BTreeMap::new();
+        let mut files = BTreeMap::from_iter(self.size_files(host));
         let mut mounts = vec!["22 1 254:0 / / rw,noatime shared:1 - ext4 /dev/vda rw".to_string()];
         let mut mounted = Vec::new();
         for (resource, stacked) in self.stacked_on(host) {

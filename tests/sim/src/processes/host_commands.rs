@@ -11,7 +11,7 @@ use std::io;
 use std::process::Command;
 
 /// The names, and a hint for each that is refused.
-const HOST_COMMANDS: [(&str, &str); 22] = [
+const HOST_COMMANDS: [(&str, &str); 21] = [
     ("apt", "the simulated hosts have no packages"),
     ("apt-get", "the simulated hosts have no packages"),
     ("reboot", ""),
@@ -46,10 +46,6 @@ const HOST_COMMANDS: [(&str, &str); 22] = [
         "`lab plan --in 0 end-transport DOMU`, kill-xl DOMU or kill-tools HOST, and then `lab pass 1`",
     ),
     ("virsh", "the toolstack of this Dom0 is xl or xm"),
-    (
-        "drbdmeta",
-        "the disks of this Dom0 are a model; drbdadm works on them",
-    ),
     ("modprobe", "the modules of this Dom0 are a model"),
     ("insmod", "the modules of this Dom0 are a model"),
     ("rmmod", "the modules of this Dom0 are a model"),

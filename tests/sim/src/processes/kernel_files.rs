@@ -35,6 +35,9 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
                 write_if_changed(&root.join(&path[1..]), &text)?;
             }
         }
+        for (path, text) in lab.with(|f| f.size_files(&host)) {
+            write_if_changed(&root.join(&path[1..]), &text)?;
+        }
         interfaces(lab, &host, &root)?;
         volumes(lab, &host, &root)?;
     }

@@ -59,7 +59,13 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 20] = [
+pub const SIMULATED: [&str; 26] = [
+    "drbdmeta",
+    "lvcreate",
+    "lvremove",
+    "lvrename",
+    "lvs",
+    "vgs",
     "fence_apc_snmp",
     "fence_ipmilan",
     "dmsetup",

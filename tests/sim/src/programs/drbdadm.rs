@@ -40,6 +40,9 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             ..Printed::default()
         };
     };
+    if let Err(why) = ctx.lab.with(|f| f.read_resource_files(ctx.host)) {
+        return Printed::fail(10, why);
+    }
     if *command == "sh-resources" {
         return sh_resources(ctx, generation, operands);
     }
@@ -84,7 +87,10 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// The commands that are simulated, besides `sh-resources`.
-const COMMANDS: [&str; 33] = [
+const COMMANDS: [&str; 36] = [
+    "resize",
+    "check-resize",
+    "del-peer",
     "role",
     "state",
     "cstate",
@@ -146,7 +152,7 @@ fn targets(
     command: &str,
     operands: &[&str],
 ) -> Result<Vec<Target>, Printed> {
-    let all = f.resources.iter().filter(|r| r.on.contains_key(host));
+    let all = f.resources.iter().filter(|r| r.is_in_file_of(host));
     let all: Vec<&Resource> = all.collect();
     let mut targets = Vec::new();
     for word in operands {

@@ -2,8 +2,11 @@
 //! and 9.2.16.
 
 use crate::model::Fleet;
+use crate::model::drbd::JUST_CREATED;
 use crate::model::drbd::{Refusal, replace};
+use crate::model::lvm::LogicalVolume;
 use crate::model::net_options::NetRefusal;
+use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
 use crate::programs::{Ctx, Printed, drbdadm_disk};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Role};
@@ -79,7 +82,7 @@ fn action(
                 )
             ),
         ),
-        "primary" | "secondary" | "suspend-io" | "resume-io" if !up => {
+        "primary" | "secondary" | "suspend-io" | "resume-io" | "resize" if !up => {
             not_up(f, arguments.generation, command, name)
         }
         "primary" => {
@@ -87,6 +90,10 @@ fn action(
                 .options
                 .iter()
                 .any(|o| matches!(*o, "--force" | "--overwrite-data-of-peer"));
+            if force && f.has_storage && replica.current == JUST_CREATED && !replica.has_good_peer()
+            {
+                drbd_size::begin_first_sync(f, host, name);
+            }
             let result = f.promote(host, name, force, true);
             role_result(f, arguments.generation, command, name, result)
         }
@@ -121,7 +128,16 @@ fn action(
         "net-options" => net_options(f, host, arguments, target),
         "disk-options" => disk_options(f, host, arguments, name),
         "connect" => connect(f, host, arguments, target),
-        "disconnect" => disconnect(f, host, arguments, target),
+        "check-resize" if !up || replica.is_diskless() => {
+            f.change_volumes(host, name, LogicalVolume::move_metadata_by_note);
+            Printed::ok("")
+        }
+        "resize" | "check-resize" => match drbd_size::resize(f, host, name) {
+            Printed { code: 0, .. } => drbd_size::note_size(f, host, name),
+            failure => failure,
+        },
+        // The model keeps the connection until the next `adjust`, for what the metadata knows of it.
+        "disconnect" | "del-peer" => disconnect(f, host, arguments, target),
         "adjust" => adjust(f, host, arguments, name),
         // On 9 it calls drbdsetup with one word too many, and then falls back on drbdmeta.
         "outdate"

@@ -155,7 +155,8 @@ pub fn dump_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resou
     if generation == DrbdVersion::V9 {
         out += &volumes("    ");
     }
-    for (peer, replica) in &resource.on {
+    for peer in resource.hosts_in_file_of(host) {
+        let replica = &resource.on[peer];
         out += &format!("    on {peer} {{\n");
         if generation == DrbdVersion::V9 {
             out += &format!("        node-id {};\n", replica.node_id);
@@ -224,22 +225,24 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
         .map(|r| r.configured.clone())
         .unwrap_or_default();
     let sections = sections(&conf, generation);
-    let port = conf.port.unwrap_or(resource.port);
+    let path = resource
+        .file_of(host)
+        .map_or(format!("/etc/drbd.d/{name}.res"), |it| it.path.clone());
     let attributes = match generation {
         DrbdVersion::V83 => format!(" protocol=\"{}\"", protocol(&conf)),
-        _ => format!(" conf-file-line=\"/etc/drbd.d/{name}.res:1\""),
+        _ => format!(" conf-file-line=\"{path}:1\""),
     };
     let mut out = format!("<resource name=\"{name}\"{attributes}>\n");
-    for peer in resource.on.keys() {
-        out += &xml_host(f, generation, resource, peer, port, &sections);
+    for peer in resource.hosts_in_file_of(host) {
+        out += &xml_host(f, generation, resource, host, peer, &sections);
     }
     if generation == DrbdVersion::V9 {
-        let hosts: Vec<&String> = resource.on.keys().collect();
+        let hosts = resource.hosts_in_file_of(host);
         for (at, a) in hosts.iter().enumerate() {
             for b in &hosts[at + 1..] {
                 out += "    <connection>\n";
                 for h in [a, b] {
-                    let address = f.host(h).drbd_address();
+                    let (address, port) = end_of(f, resource, host, h);
                     out += &format!(
                         "        <host name=\"{h}\"><address family=\"ipv4\" port=\"{port}\">{address}</address></host>\n"
                     );
@@ -257,19 +260,28 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
     out + &xml_sections(&sections, "    ", |_| true) + "</resource>\n"
 }
 
+/// The address and the port of `host` in the drbd.conf of `reader`.
+fn end_of<'a>(f: &'a Fleet, resource: &'a Resource, reader: &str, host: &str) -> (&'a str, u16) {
+    let own_port = resource.on.get(reader).and_then(|it| it.configured.port);
+    match resource.file_of(reader) {
+        Some(file) => (&file.hosts[host].address, file.hosts[host].port),
+        None => (
+            f.host(host).drbd_address(),
+            own_port.unwrap_or(resource.port),
+        ),
+    }
+}
+
 fn xml_host(
     f: &Fleet,
     generation: DrbdVersion,
     resource: &Resource,
+    reader: &str,
     host: &str,
-    port: u16,
     sections: &Sections,
 ) -> String {
-    let address = format!(
-        "        <address family=\"ipv4\" port=\"{}\">{}</address>\n",
-        port,
-        f.host(host).drbd_address()
-    );
+    let (address, port) = end_of(f, resource, reader, host);
+    let address = format!("        <address family=\"ipv4\" port=\"{port}\">{address}</address>\n");
     let mut out = if resource.on[host].configured.is_floating {
         "    <host floating=\"1\">\n".to_string()
     } else {
@@ -280,7 +292,10 @@ fn xml_host(
         let disk = if resource.on[host].client {
             ""
         } else {
-            &volume.disk
+            let named = resource
+                .file_of(reader)
+                .and_then(|it| it.disk(host, volume.number));
+            named.unwrap_or(&volume.disk)
         };
         let inner = |indent: &str| {
             format!(

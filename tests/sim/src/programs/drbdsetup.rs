@@ -1,6 +1,7 @@
 //! `drbdsetup`.
 
 use crate::model::{Fleet, Resource};
+use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Target, generations};
 use crate::programs::drbdadm_change::{may_be_outdated, net_error, outdate, set_role};
 use crate::programs::{Ctx, Printed, drbd_text};
@@ -48,6 +49,18 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             .lab
             .with(|f| meta_data(f, ctx.host, command, operands))
             .unwrap_or_else(|| Printed::fail(10, "No such peer device\n")),
+        "resize" => on_minor(ctx, operands, drbd_size::resize),
+        "check-resize" => on_minor(ctx, operands, drbd_size::note_size),
+        "new-current-uuid" if options == ["--clear-bitmap"] => {
+            on_minor(ctx, operands, drbd_size::skip_first_sync)
+        }
+        "down" => match ctx
+            .lab
+            .with(|f| f.drbd_down(ctx.host, operands.first().unwrap_or(&"")))
+        {
+            Ok(()) => Printed::ok(""),
+            Err(refusal) => Printed::fail(11, format!("State change failed: {}\n", refusal.text())),
+        },
         "outdate" => ctx.lab.with(|f| outdate_minor(f, ctx.host, operands)),
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
@@ -57,6 +70,29 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             signal: None,
         },
     }
+}
+
+/// Runs a command that takes a minor with every version of DRBD.
+fn on_minor(
+    ctx: &Ctx<'_>,
+    operands: &[&str],
+    command: fn(&mut Fleet, &str, &str) -> Printed,
+) -> Printed {
+    ctx.lab.with(|f| {
+        let resource = find(
+            f,
+            ctx.host,
+            DrbdVersion::V84,
+            operands.first().unwrap_or(&""),
+        );
+        match resource
+            .filter(|it| it.on[ctx.host].up)
+            .map(|it| it.name.clone())
+        {
+            Some(name) => command(f, ctx.host, &name),
+            None => Printed::fail(10, "Failure: (127) Device minor not allocated\n"),
+        }
+    })
 }
 
 /// `outdate MINOR`. The model outdates all volumes of the resource.

@@ -4,6 +4,7 @@
 //! `tests/recorded/lab`).
 
 mod drbd_gi;
+mod drbd_size;
 pub mod drbd_text;
 pub mod drbdadm;
 pub mod drbdadm_change;
@@ -11,6 +12,7 @@ pub mod drbdadm_conf;
 pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod fence_agents;
+mod lvm;
 pub mod misc;
 pub mod net_files;
 pub mod pacemaker;
@@ -129,7 +131,11 @@ impl<'a> Ctx<'a> {
 pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
     let (name, args) = argv.split_first()?;
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    match name.rsplit('/').next().unwrap_or(name) {
+    let name = name.rsplit('/').next().unwrap_or(name);
+    if let Some(printed) = lvm::run(ctx, name, &args) {
+        return Some(printed);
+    }
+    match name {
         "xl" => ctx
             .lab
             .with(|f| f.host(ctx.host).xl)

@@ -1,6 +1,8 @@
 //! The lines that describe a DRBD resource beyond the usual pair.
 
 use crate::Lab;
+use crate::model::Version;
+use crate::model::lvm::Group;
 use crate::model::net_options::Net;
 use crate::model::{Conf, Fleet, Host, Replica};
 use xen_drbd::core::drbd::{Fencing, Protocol};
@@ -18,6 +20,24 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["drbd-network"] => {
             lab.with(|fleet| fleet.hosts.values_mut().for_each(Host::add_drbd_network))
         }
+        ["storage"] => lab.with(|fleet| {
+            fleet.add_storage();
+            for host in fleet.hosts.values_mut() {
+                host.root_ssh = true;
+            }
+        }),
+        ["group", host, name, gib] => {
+            let gib: u64 = gib.parse().map_err(|_| "GiB are expected")?;
+            lab.with(|fleet| {
+                let groups = &mut fleet.host_mut(host).groups;
+                groups.retain(|it| it.name != name);
+                groups.push(Group {
+                    name: name.to_string(),
+                    bytes: gib << 30,
+                });
+            });
+        }
+        ["new-utils", host] => lab.with(|fleet| fleet.host_mut(host).utils = Version::new(9, 26)),
         ["qnetd", host] => crate::programs::qdevice::install_qnetd(lab, host),
         ["floating", resource] => lab.configure(resource, |conf| conf.is_floating = true),
         ["corrupt", resource, host, kib] => {

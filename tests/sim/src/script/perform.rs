@@ -19,7 +19,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
     match words[..] {
         ["answer", answer] => lab.answer(answer == "y"),
         [
-            "table" | "file" | "swap" | "clock" | "split-brain" | "unadjusted",
+            "table" | "file" | "swap" | "clock" | "corrupt" | "split-brain" | "unadjusted",
             ..,
         ] => {
             fleet::apply(lab, &words, line)?;

@@ -1,0 +1,178 @@
+//! The command line of `xen-migrate disk`.
+
+use crate::cli::common::{BadValue, expected, host};
+use crate::cli::xen_migrate::program;
+use crate::core::names::{BadName, HostName, ResourceName};
+use crate::core::size::Size;
+use crate::msg;
+use clap::{Args, Subcommand};
+use std::net::IpAddr;
+
+pub(crate) const DISK_HELP: &str = "\
+A disk is a DRBD resource on LVM volumes. These commands work on any host, over
+root's own ssh. Each shows its plan and asks. If it is interrupted, type it
+again. No volume is ever deleted.
+
+Examples:
+  xen-migrate disk
+  xen-migrate disk add web --size 10G --on dom0-alpha,dom0-beta
+  xen-migrate disk grow web --size 20G
+  xen-migrate disk move ALL --from dom0-beta --to dom0-gamma
+  xen-migrate disk rebuild web --on dom0-beta";
+
+#[derive(Debug, Clone, Args)]
+#[command(disable_help_subcommand = true)]
+pub struct DiskArgs {
+    #[command(subcommand)]
+    pub verb: Option<DiskVerb>,
+    /// Print the list as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Where xen-migrate is on the other hosts, if not in a usual place
+    #[arg(long, global = true, value_name = "FILE", value_parser = program, hide_short_help = true)]
+    pub program: Option<String>,
+    /// Do one step for the host on which the command was typed
+    #[arg(long, hide = true)]
+    pub step: bool,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum DiskVerb {
+    /// Create a replicated disk
+    Add(DiskAddArgs),
+    /// Make a disk larger, while its domU runs
+    Grow {
+        /// The DRBD resource
+        #[arg(value_name = "NAME", value_parser = resource)]
+        name: ResourceName,
+        /// The size that the guest gets, as 10G
+        #[arg(long, value_parser = expected::<Size>)]
+        size: Size,
+        #[command(flatten)]
+        consent: DiskConsent,
+    },
+    /// Move a standby's replica to another host
+    Move {
+        /// The DRBD resource, or ALL for those of that host
+        #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
+        which: DiskArgument,
+        /// The host that gives up its replica; it may count as dead
+        #[arg(long, value_name = "HOST", value_parser = host)]
+        from: HostName,
+        /// The host that gets a new replica
+        #[arg(long, value_name = "HOST", value_parser = host)]
+        to: HostName,
+        #[command(flatten)]
+        place: ReplicaPlace,
+        #[command(flatten)]
+        consent: DiskConsent,
+    },
+    /// Make a replica anew, after its disk or its host was replaced
+    Rebuild {
+        /// The DRBD resource, or ALL for those of that host
+        #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
+        which: DiskArgument,
+        /// The host that gets a new replica
+        #[arg(long, value_name = "HOST", value_parser = host)]
+        on: HostName,
+        #[command(flatten)]
+        consent: DiskConsent,
+    },
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DiskAddArgs {
+    /// The name of the new DRBD resource and of its volumes
+    #[arg(value_name = "NAME", value_parser = resource)]
+    pub name: ResourceName,
+    /// The size that the guest gets, as 10G
+    #[arg(long, value_parser = expected::<Size>, required_unless_present = "image")]
+    pub size: Option<Size>,
+    /// Its two or three hosts, with commas between them
+    #[arg(long, value_name = "HOST", value_parser = host, value_delimiter = ',', required = true)]
+    pub on: Vec<HostName>,
+    /// Fill it from a raw image or an unused volume on this host; if this host gets no replica, on the first that does
+    #[arg(long, value_name = "FILE", value_parser = absolute_path)]
+    pub image: Option<String>,
+    #[command(flatten)]
+    pub place: ReplicaPlace,
+    #[command(flatten)]
+    pub consent: DiskConsent,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ReplicaPlace {
+    /// The volume group, if the other disks do not tell; may be repeated
+    #[arg(long, value_name = "[HOST=]GROUP", value_parser = group_of_host)]
+    pub vg: Vec<(Option<HostName>, String)>,
+    /// A host's address for DRBD, if the other disks do not tell; may be repeated
+    #[arg(long, value_name = "HOST=ADDRESS", value_parser = address_of_host, value_delimiter = ',')]
+    pub address: Vec<(HostName, IpAddr)>,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+pub struct DiskConsent {
+    /// Show the plan only
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub yes: bool,
+}
+
+/// `None`: `ALL`.
+#[derive(Debug, Clone)]
+pub struct DiskArgument(pub Option<ResourceName>);
+
+fn all_or_resource(word: &str) -> Result<DiskArgument, BadValue> {
+    match word {
+        "ALL" => Ok(DiskArgument(None)),
+        name => Ok(DiskArgument(Some(resource(name)?))),
+    }
+}
+
+fn resource(word: &str) -> Result<ResourceName, BadValue> {
+    if word.eq_ignore_ascii_case("all") {
+        return Err(BadValue(msg!("ALL is a reserved word")));
+    }
+    word.parse().map_err(|bad: BadName| BadValue(bad.why))
+}
+
+fn group_of_host(word: &str) -> Result<(Option<HostName>, String), BadValue> {
+    let (name, group) = match word.split_once('=') {
+        Some((name, group)) => (Some(host(name)?), group),
+        None => (None, word),
+    };
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.+".contains(c);
+    if group.is_empty() || !group.chars().all(is_allowed) {
+        return Err(BadValue(msg!(
+            "only letters, digits and _ - . + are allowed"
+        )));
+    }
+    Ok((name, group.to_string()))
+}
+
+fn address_of_host(word: &str) -> Result<(HostName, IpAddr), BadValue> {
+    let wrong = || {
+        BadValue(msg!(
+            "a host and its IP address are expected, as dom0-beta=192.0.2.2"
+        ))
+    };
+    let (name, address) = word.split_once('=').ok_or_else(wrong)?;
+    let address: IpAddr = address.parse().map_err(|_| wrong())?;
+    if address.is_loopback() || address.is_unspecified() {
+        return Err(wrong());
+    }
+    Ok((host(name)?, address))
+}
+
+/// The command may be finished from another folder.
+fn absolute_path(word: &str) -> Result<String, BadValue> {
+    if word.contains(char::is_control) {
+        return Err(BadValue(msg!(
+            "line breaks and other control characters are not allowed"
+        )));
+    }
+    let path = std::path::absolute(word).map_err(|why| BadValue(why.into()))?;
+    Ok(path.to_string_lossy().into_owned())
+}

@@ -1,0 +1,194 @@
+//! `disk add`: a new resource, on volumes that hold zeros or an image.
+
+use super::choose::{Choices, free_minor, free_port};
+use super::edit::{FileChange, address_words, path_word};
+use super::job::{AddedDisk, DiskImage, DiskJob, DiskStep, DiskWork, NextStep};
+use super::new_replica::{
+    await_resync, conf_has_changed, connect_tasks, demotions, has_final_conf, volume_tasks,
+};
+use super::survey::{HostDisks, Survey};
+use super::volume::VolumeName;
+use crate::core::advice::Note;
+use crate::core::drbd::layout::Site;
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
+use crate::core::names::{HostName, ResourceName, join};
+use crate::msg;
+use std::net::SocketAddr;
+
+pub(super) fn choose_sites(
+    resource: &ResourceName,
+    hosts: &[HostName],
+    choices: &Choices,
+    survey: &Survey,
+) -> Result<Vec<Site>, Note> {
+    let used = survey.used_anywhere(&survey.jobs());
+    if used.names.contains(resource.as_str()) {
+        return Err(msg!("There is a DRBD resource {} already.", resource).into());
+    }
+    let (minor, port) = (free_minor(&used), free_port(&used)?);
+    let mut sites = Vec::new();
+    for name in hosts {
+        let host = survey.host(name)?;
+        if hosts.len() > 2 && host.version != Some(DrbdVersion::V9) {
+            return Err(msg!(
+                "More than two replicas need DRBD 9, which {} does not have.",
+                name
+            )
+            .into());
+        }
+        let volume = VolumeName {
+            group: choices.group(host, None)?,
+            name: resource.to_string(),
+        };
+        sites.push(Site {
+            host: host.host.clone(),
+            address: SocketAddr::new(choices.address(survey, name, hosts, None)?, port),
+            volumes: vec![ConfiguredVolume {
+                number: 0,
+                minor,
+                device: format!("/dev/drbd{minor}"),
+                disk: volume.path(),
+                implicit: true,
+            }],
+        });
+    }
+    Ok(sites)
+}
+
+/// The image of an unfinished job, if that needs it no longer.
+pub(crate) fn copied_image<'a>(job: &'a DiskJob, survey: &Survey) -> Option<&'a DiskImage> {
+    let DiskWork::Add(disk) = &job.work else {
+        return None;
+    };
+    let tasks = volume_tasks(job, survey).ok()?;
+    let is_copied = tasks.iter().all(|(host, _)| *host != job.sites[0].host);
+    disk.image.as_ref().filter(|_| is_copied)
+}
+
+pub(super) fn next_step(
+    job: &DiskJob,
+    disk: &AddedDisk,
+    survey: &Survey,
+) -> Result<NextStep, Note> {
+    let mut tasks = volume_tasks(job, survey)?;
+    if tasks.is_empty() {
+        let changes = conf_changes(job, survey)?.into_iter();
+        tasks.extend(changes.map(|(host, change)| (host, DiskStep::WriteConf(change))));
+    }
+    if tasks.is_empty() {
+        tasks = [demotions(job, survey), connect_tasks(job, survey)?].concat();
+    }
+    if !tasks.is_empty() {
+        return Ok(NextStep::Do(tasks));
+    }
+
+    for site in &job.sites {
+        let host = survey.host(&site.host)?;
+        // Without a connection, DRBD would declare the disks equal on one host only.
+        if !host.running_replica(&job.resource)?.is_connected() {
+            return Err(host.state_as_obstacle(&job.resource));
+        }
+        if !host.never_written.contains(&job.resource) {
+            return await_resync(job, &job.sites, survey);
+        }
+    }
+    let step = match disk.image {
+        Some(_) => DiskStep::DeclareSource,
+        None => DiskStep::DeclareEqual,
+    };
+    Ok(NextStep::Do(vec![(job.sites[0].host.clone(), step)]))
+}
+
+pub(super) fn conf_changes(
+    job: &DiskJob,
+    survey: &Survey,
+) -> Result<Vec<(HostName, FileChange)>, Note> {
+    let mut changes = Vec::new();
+    for site in &job.sites {
+        let host = survey.host(&site.host)?;
+        if host.any_layout(&job.resource).is_none() {
+            let change = host.change_to_define(&job.resource, &definition(job, host))?;
+            changes.push((site.host.clone(), change));
+        } else if !has_final_conf(job, host) {
+            return Err(conf_has_changed(job, host));
+        }
+    }
+    Ok(changes)
+}
+
+fn definition(job: &DiskJob, host: &HostDisks) -> String {
+    let is_drbd9 = host.version == Some(DrbdVersion::V9);
+    let mut text = format!("resource \"{}\" {{\n", job.resource);
+    text += &format!("    device {};\n", job.sites[0].volumes[0].device);
+    text += "    meta-disk internal;\n";
+    let options = options(host);
+    for section in ["startup", "disk", "net", "handlers"] {
+        let own = options.iter().filter(|(place, ..)| *place == section);
+        text += &section_text(
+            section,
+            own.map(|(_, name, value)| format!("{name} {value}"))
+                .collect(),
+        );
+    }
+    for (node_id, site) in job.sites.iter().enumerate() {
+        let mut lines = vec![
+            format!("disk {}", path_word(&site.volumes[0].disk)),
+            format!("address {}", address_words(site.address)),
+        ];
+        if is_drbd9 {
+            lines.push(format!("node-id {node_id}"));
+        }
+        text += &section_text(&format!("on {}", site.host), lines);
+    }
+    if is_drbd9 {
+        text += &section_text(
+            "connection-mesh",
+            vec![format!("hosts {}", join(job.hosts(), " "))],
+        );
+    }
+    text + "}"
+}
+
+fn section_text(head: &str, lines: Vec<String>) -> String {
+    if lines.is_empty() {
+        return String::new();
+    }
+    format!(
+        "    {head} {{\n        {};\n    }}\n",
+        lines.join(";\n        ")
+    )
+}
+
+/// The section, name and value of each option that `check` or the cluster would miss. What `common`
+/// provides is left out, so that the operator can still change it in one place.
+fn options(host: &HostDisks) -> Vec<(&'static str, &'static str, String)> {
+    let common = |name: &str| host.conf.common.get(name).map(String::as_str);
+    let fencing_section = match host.version {
+        Some(DrbdVersion::V9) => "net",
+        _ => "disk",
+    };
+    let mut options = vec![("net", "protocol", "C".to_string())];
+    if common("wfc-timeout").is_none() {
+        options.push(("startup", "wfc-timeout", "60".to_string()));
+    }
+    if common("verify-alg").is_none() {
+        options.push(("net", "verify-alg", "crc32c".to_string()));
+    }
+    if common("allow-two-primaries").is_some() {
+        options.push(("net", "allow-two-primaries", "no".to_string()));
+    }
+    if let Some(program) = &host.handler_program {
+        options.push((fencing_section, "fencing", Fencing::Stonith.to_string()));
+        for handler in ["fence-peer", "after-resync-target"] {
+            options.push(("handlers", handler, format!("\"{program} {handler}\"")));
+        }
+    } else if !common("fencing").is_some_and(|it| Fencing::from(it).prevents_lone_promotion()) {
+        options.push((
+            fencing_section,
+            "fencing",
+            Fencing::ResourceOnly.to_string(),
+        ));
+    }
+    options.retain(|(_, name, value)| common(name) != Some(value.trim_matches('"')));
+    options
+}

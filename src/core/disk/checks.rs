@@ -1,0 +1,222 @@
+//! What every new job must pass, whatever its work.
+
+use super::job::{DiskJob, DiskStep, DiskTask};
+use super::survey::{HostDisks, Survey};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::drbd::policies::AFTER_SB;
+use crate::core::drbd::terms::ALGORITHMS;
+use crate::core::names::HostName;
+use crate::core::size::Size;
+use crate::msg;
+use std::collections::BTreeMap;
+
+/// Checks that an existing disk is of the kind that this verb knows.
+pub(super) fn check_layout(layout: &ResourceLayout, survey: &Survey) -> Result<(), Note> {
+    let name = &layout.name;
+    if !layout.is_plain || layout.sites.len() < 2 {
+        return Err(msg!("{} must be changed by hand: it needs internal metadata, and for each host a section with its name and address.", name).into());
+    }
+    if layout.file.starts_with("/var/lib/linstor.d/") {
+        return Err(msg!("{} belongs to LINSTOR.", name).into());
+    }
+    if survey
+        .configs_on(layout)
+        .iter()
+        .any(|config| config.shared_resources.contains(name))
+    {
+        return Err(msg!(
+            "{} is a shared resource, which must be changed by hand.",
+            name
+        )
+        .into());
+    }
+    for host in layout
+        .sites
+        .iter()
+        .filter_map(|site| survey.find(&site.host))
+    {
+        if host
+            .own_layout(name)
+            .is_some_and(|own| own.sites != layout.sites)
+        {
+            let what = msg!(
+                "The hosts of {} do not agree on its hosts, addresses or volumes.",
+                name
+            );
+            return Err(Note::new(
+                what,
+                [Advice::See(format!("drbdadm dump {name}")).on(&host.host)],
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the hosts could connect in the end.
+pub(super) fn check_hosts(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    for host in job.sites.iter().filter_map(|site| survey.find(&site.host)) {
+        if host.version.is_none() {
+            return Err(msg!(
+                "{} needs DRBD 8.4, or DRBD 9 without the mode for 8.4.",
+                host.host
+            )
+            .into());
+        }
+    }
+    for new in job.new_sites() {
+        let host = survey.host(&new.host)?;
+        if host
+            .own_layout(&job.resource)
+            .is_some_and(|own| own.sites == job.sites)
+        {
+            continue;
+        }
+        check_is_free(job, new, host)?;
+        for other in job.sites.iter().filter(|site| site.host != new.host) {
+            check_are_alike(host, survey.host(&other.host)?)?;
+            let (own, theirs) = (new.address.ip(), other.address.ip());
+            if own == theirs || own.is_ipv4() != theirs.is_ipv4() {
+                return Err(msg!(
+                    "DRBD cannot connect {} to {}. Choose others with --address.",
+                    own,
+                    theirs
+                )
+                .into());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_is_free(job: &DiskJob, site: &Site, host: &HostDisks) -> Result<(), Note> {
+    let used = host.used();
+    let is_namesake =
+        |layout: &ResourceLayout| !job.staying_sites().all(|it| layout.has_host(&it.host));
+    if used.names.contains(job.resource.as_str())
+        || host.any_layout(&job.resource).is_some_and(is_namesake)
+    {
+        return Err(msg!("{} has another DRBD resource {}.", host.host, job.resource).into());
+    }
+    // With another minor there, a config with `phy:` would give the domU somebody else's disk.
+    if let Some(volume) = site
+        .volumes
+        .iter()
+        .find(|it| used.minors.contains(&it.minor))
+    {
+        return Err(msg!(
+            "{} needs the minor {}, which is in use on {}.",
+            job.resource,
+            volume.minor,
+            host.host
+        )
+        .into());
+    }
+    if used.ports.contains(&site.address.port()) {
+        return Err(msg!(
+            "{} needs the port {}, which is in use on {}.",
+            job.resource,
+            site.address.port(),
+            host.host
+        )
+        .into());
+    }
+    check_no_job_clashes(job, &host.host, &host.jobs)
+}
+
+/// Checks that no other job is going to use the same minor or port on the host.
+pub(crate) fn check_no_job_clashes(
+    job: &DiskJob,
+    host: &HostName,
+    others: &[DiskJob],
+) -> Result<(), Note> {
+    let Some(own) = job.site(host).filter(|site| job.is_new(site)) else {
+        return Ok(());
+    };
+    let clashes = |site: &Site| {
+        let has_minor = |minor| own.volumes.iter().any(|volume| volume.minor == minor);
+        site.address == own.address || site.volumes.iter().any(|volume| has_minor(volume.minor))
+    };
+    match others
+        .iter()
+        .find(|it| it.resource != job.resource && it.site(host).is_some_and(clashes))
+    {
+        Some(other) => Err(unfinished(other)),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn unfinished(job: &DiskJob) -> Note {
+    Note::new(
+        msg!("The work on the disk {} is not finished.", job.resource),
+        [Advice::Fix(job.command.clone())],
+    )
+}
+
+fn check_are_alike(new: &HostDisks, other: &HostDisks) -> Result<(), Note> {
+    if new.version != other.version {
+        return Err(msg!(
+            "{} and {} have different versions of DRBD.",
+            new.host,
+            other.host
+        )
+        .into());
+    }
+    let others = [
+        "shared-secret",
+        "protocol",
+        "allow-two-primaries",
+        "fencing",
+        "quorum",
+    ];
+    // Their paths may differ.
+    let handlers = ["fence-peer", "after-resync-target"];
+    for option in ALGORITHMS
+        .into_iter()
+        .chain(AFTER_SB)
+        .chain(others)
+        .chain(handlers)
+    {
+        let (own, theirs) = (new.conf.common.get(option), other.conf.common.get(option));
+        if own.is_some() != theirs.is_some() || (own != theirs && !handlers.contains(&option)) {
+            return Err(msg!(
+                "{} and {} differ in {}. Give them the same section common in drbd.conf.",
+                new.host,
+                other.host,
+                option
+            )
+            .into());
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the volume groups have room for all these steps.
+pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Note> {
+    let mut needed: BTreeMap<(&HostName, &str), u64> = BTreeMap::new();
+    for (host, step) in tasks {
+        let (name, more) = match step {
+            DiskStep::CreateVolume(name, size) => (name, size.0),
+            DiskStep::ExtendVolume(name, size) => match survey.host(host)?.volume(name) {
+                Some(volume) if !volume.is_thin => (name, size.0 - volume.size.0),
+                _ => continue,
+            },
+            _ => continue,
+        };
+        *needed.entry((host, &name.group)).or_default() += more;
+    }
+    for ((host, group), bytes) in needed {
+        let free = survey.host(host)?.group(group)?.free;
+        if free.0 < bytes {
+            return Err(msg!(
+                "The volume group {} on {} has {} free, which is {} too little.",
+                group,
+                host,
+                free,
+                Size(bytes - free.0)
+            )
+            .into());
+        }
+    }
+    Ok(())
+}

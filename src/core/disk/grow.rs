@@ -1,0 +1,170 @@
+//! `disk grow`: extends the volumes on all hosts, and then the DRBD device.
+//!
+//! Between the two, the metadata is not at the end of its volume. After a crash, drbd-utils find it
+//! only by their note of the volume's earlier size. So that note is refreshed before a volume is
+//! extended and after the resize, and never in between.
+
+use super::choose::prefer;
+use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
+use super::new_replica::{await_resync, check_adjust, demotions};
+use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
+use super::volume::LvmVolume;
+use crate::core::advice::Note;
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::drbd::{DrbdVersion, Replica, Role};
+use crate::core::size::{MIB, Size};
+use crate::msg;
+
+/// Whether the disk is smaller than `size`. One that is plainly larger is refused.
+pub(super) fn is_needed(
+    layout: &ResourceLayout,
+    size: Size,
+    survey: &Survey,
+) -> Result<bool, Note> {
+    let name = &layout.name;
+    if layout.has_fixed_size || layout.sites.iter().any(|site| site.volumes.len() != 1) {
+        return Err(msg!(
+            "{} has several volumes or a fixed size in drbd.conf, so it must be grown by hand.",
+            name
+        )
+        .into());
+    }
+    let Some(present) = survey.device_size(&layout.sites, layout.sites[0].volumes[0].number) else {
+        return Ok(true);
+    };
+    let mut with_rounding = size;
+    for site in layout.sites_with_disks() {
+        with_rounding = with_rounding.max(GrowingVolume::find(site, survey)?.size_for(size)?);
+    }
+    if present > with_rounding {
+        return Err(msg!(
+            "{} has {} already, and a disk cannot shrink.",
+            name,
+            present
+        )
+        .into());
+    }
+    Ok(present < size)
+}
+
+pub(super) fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let host = survey.host(&site.host)?;
+        let replica = host.running_replica(&job.resource)?;
+        let are_peers_at_rest = replica
+            .peers
+            .iter()
+            .all(|peer| peer.is_client() || peer.is_in_sync());
+        if !(replica.is_connected()
+            && replica.is_up_to_date()
+            && are_peers_at_rest
+            && !host.is_verifying(&job.resource)
+            && replica.suspended.is_empty())
+        {
+            return Err(host.state_as_obstacle(&job.resource));
+        }
+    }
+    survey.check_domus_are_at_rest(job)
+}
+
+pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {
+    let repairs = [demotions(job, survey), attach_tasks(job, size, survey)?].concat();
+    if !repairs.is_empty() {
+        return Ok(NextStep::Do(repairs));
+    }
+    let resync = await_resync(job, &job.sites, survey)?;
+    let has_grown = |site: &Site| survey.device_size([site], site.volumes[0].number) >= Some(size);
+    let mut with_disks = Vec::from_iter(job.sites.iter().filter(|site| site.has_disks()));
+    if resync != NextStep::Done || with_disks.iter().copied().all(has_grown) {
+        return Ok(resync);
+    }
+
+    check_can_begin(job, survey)?;
+    let mut tasks = extend_tasks(job, size, survey)?;
+    let is_primary = |replica: &Replica| replica.role == Role::Primary;
+    prefer(&mut with_disks, |site| {
+        survey
+            .find(&site.host)
+            .and_then(|host| host.replica(&job.resource))
+            .is_some_and(is_primary)
+    });
+    tasks.extend(
+        with_disks
+            .first()
+            .map(|site| (site.host.clone(), DiskStep::Resize)),
+    );
+    Ok(NextStep::Do(tasks))
+}
+
+pub(super) fn extend_tasks(
+    job: &DiskJob,
+    size: Size,
+    survey: &Survey,
+) -> Result<Vec<DiskTask>, Note> {
+    let mut tasks = Vec::new();
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let growing = GrowingVolume::find(site, survey)?;
+        let (volume, wanted) = (growing.volume, growing.size_for(size)?);
+        if volume.size >= wanted {
+            continue;
+        }
+        // A larger volume may have been extended by hand, or by a job that was given up.
+        let device = survey.device_size([site], site.volumes[0].number);
+        if volume.size
+            <= growing
+                .host
+                .group(&volume.name.group)?
+                .size_for(device.unwrap_or(Size(0)), job.peer_count())
+        {
+            tasks.push((site.host.clone(), DiskStep::NoteMetadata));
+        }
+        tasks.push((
+            site.host.clone(),
+            DiskStep::ExtendVolume(volume.name.clone(), wanted),
+        ));
+    }
+    Ok(tasks)
+}
+
+/// For a host that has booted with an extended volume, and whose drbd-utils have not found the
+/// metadata by themselves.
+fn attach_tasks(job: &DiskJob, size: Size, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
+    let mut tasks = Vec::new();
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let GrowingVolume { host, volume } = GrowingVolume::find(site, survey)?;
+        if volume.size > size && !host.has_all_disks_attached(&job.resource) {
+            check_adjust(job, host)?;
+            tasks.push((site.host.clone(), DiskStep::FindMetadata));
+            tasks.push((site.host.clone(), DiskStep::Adjust));
+        }
+    }
+    Ok(tasks)
+}
+
+struct GrowingVolume<'a> {
+    host: &'a HostDisks,
+    volume: &'a LvmVolume,
+}
+
+impl<'a> GrowingVolume<'a> {
+    fn find(site: &Site, survey: &'a Survey) -> Result<GrowingVolume<'a>, Note> {
+        let (host, configured) = (survey.host(&site.host)?, &site.volumes[0]);
+        let volume = host.volume(&volume_below(configured, &site.host)?);
+        Ok(GrowingVolume {
+            host,
+            volume: volume.ok_or_else(|| not_on_lvm(configured, &site.host))?,
+        })
+    }
+
+    /// The metadata may have a larger activity log, and with DRBD 9 room for up to 31 peers.
+    fn size_for(&self, data: Size) -> Result<Size, Note> {
+        let peers = match self.host.version {
+            Some(DrbdVersion::V9) => 31,
+            _ => 1,
+        };
+        Ok(self
+            .host
+            .group(&self.volume.name.group)?
+            .size_for(Size(data.0 + MIB), peers))
+    }
+}

@@ -1,0 +1,178 @@
+//! What is to become of one disk, and the steps that a host can be asked to do for that.
+
+use super::edit::FileChange;
+use super::volume::VolumeName;
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::former_replica::FormerReplica;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::size::Size;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DiskJob {
+    /// A random number, which marks the volumes of the job.
+    pub id: u32,
+    /// Each run draws another number, so that the hosts refuse the steps of an earlier one.
+    pub run: u32,
+    /// The command that finishes it.
+    pub command: String,
+    pub resource: ResourceName,
+    /// The hosts of the resource, as they are to be in the end.
+    pub sites: Vec<Site>,
+    pub domus: Vec<DomuName>,
+    /// From the moves before this job.
+    pub former_replicas: Vec<FormerReplica>,
+    pub work: DiskWork,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum DiskWork {
+    Add(AddedDisk),
+    Grow(Size),
+    Move(Relocation),
+    Rebuild(HostName),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AddedDisk {
+    pub size: Size,
+    /// It is on the first host.
+    pub image: Option<DiskImage>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DiskImage {
+    pub path: String,
+    pub size: Size,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Relocation {
+    pub from: Site,
+    pub to: HostName,
+    /// The replica has moved while its old host was dead, and only that host is left to clean up.
+    pub is_cleanup: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum NextStep {
+    /// In this order.
+    Do(Vec<DiskTask>),
+    /// DRBD is resynchronising.
+    Resync {
+        kib_left: u64,
+        percent: u8,
+    },
+    Done,
+}
+
+pub(crate) type DiskTask = (HostName, DiskStep);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum DiskStep {
+    /// Create the volume under its temporary name. The next two steps also act on that name.
+    CreateVolume(VolumeName, Size),
+    /// Copy these bytes of the image to the same place, or write zeros there.
+    Fill {
+        volume: VolumeName,
+        image: Option<String>,
+        offset: u64,
+        length: u64,
+    },
+    /// Create the metadata, and give the volume its name.
+    CompleteVolume {
+        volume: VolumeName,
+        minor: u32,
+    },
+    LeaveBehind(VolumeName),
+    WriteConf(FileChange),
+    WriteTable(FileChange),
+    /// Take the resource out of drbd.conf, unless that is done, and out of the kernel.
+    Leave(Option<FileChange>),
+    /// Stop waiting for a host that has left.
+    DropPeer(HostName),
+    Adjust,
+    /// All disks are new, and hold only zeros.
+    DeclareEqual,
+    /// All disks are new, and this one has the image.
+    DeclareSource,
+    /// Note where the metadata is, so that it is found after a crash on a larger volume.
+    NoteMetadata,
+    ExtendVolume(VolumeName, Size),
+    /// Move the metadata to the end of a volume that was extended before a crash.
+    FindMetadata,
+    Resize,
+    Verify,
+    /// End a promotion that an interrupted step has left.
+    Demote,
+}
+
+impl DiskWork {
+    pub(crate) fn verb(&self) -> &'static str {
+        match self {
+            DiskWork::Add(_) => "add",
+            DiskWork::Grow(_) => "grow",
+            DiskWork::Move(_) => "move",
+            DiskWork::Rebuild(_) => "rebuild",
+        }
+    }
+}
+
+impl DiskJob {
+    /// A host keeps one job under each name.
+    pub(crate) fn name(&self) -> String {
+        format!("{}-{}", self.work.verb(), self.resource)
+    }
+
+    pub(crate) fn site(&self, host: &HostName) -> Option<&Site> {
+        self.sites.iter().find(|site| site.host.same_host(host))
+    }
+
+    pub(crate) fn has_sites_of(&self, layout: &ResourceLayout) -> bool {
+        layout.sites.len() == self.sites.len()
+            && self.sites.iter().all(|site| layout.sites.contains(site))
+    }
+
+    /// The hosts on which it is saved.
+    pub(crate) fn hosts(&self) -> Vec<HostName> {
+        let sites = self.leaving_site().into_iter().chain(&self.sites);
+        sites.map(|site| site.host.clone()).collect()
+    }
+
+    pub(crate) fn leaving_site(&self) -> Option<&Site> {
+        match &self.work {
+            DiskWork::Move(relocation) => Some(&relocation.from),
+            _ => None,
+        }
+    }
+
+    /// Whether the job makes the volumes of this site.
+    pub(crate) fn is_new(&self, site: &Site) -> bool {
+        match &self.work {
+            DiskWork::Add(_) => true,
+            DiskWork::Grow(_) => false,
+            DiskWork::Move(relocation) => !relocation.is_cleanup && relocation.to == site.host,
+            DiskWork::Rebuild(host) => *host == site.host,
+        }
+    }
+
+    pub(crate) fn new_sites(&self) -> impl Iterator<Item = &Site> {
+        self.sites.iter().filter(|site| self.is_new(site))
+    }
+
+    pub(crate) fn staying_sites(&self) -> impl Iterator<Item = &Site> {
+        self.sites.iter().filter(|site| !self.is_new(site))
+    }
+
+    /// Whether nothing is left to do of this other job on the same disk.
+    pub(crate) fn supersedes(&self, other: &DiskJob) -> bool {
+        let is_leaving = |site: &Site| self.leaving_site().is_some_and(|it| it.host == site.host);
+        self.name() == other.name() || other.new_sites().any(is_leaving)
+    }
+
+    pub(crate) fn peer_count(&self) -> usize {
+        self.sites.len().saturating_sub(1)
+    }
+}

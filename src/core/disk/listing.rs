@@ -1,0 +1,190 @@
+//! What `xen-migrate disk` lists. It is also the output of `--json`.
+
+use super::job::NextStep;
+use super::new_replica::resync_of;
+use super::survey::{HostDisks, Survey};
+use super::volume::VolumeName;
+use crate::core::drbd::Disk;
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::size::Size;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct DiskListing {
+    version: u32,
+    pub disks: Vec<ListedDisk>,
+    pub volume_groups: Vec<ListedGroup>,
+    pub left_behind: Vec<LeftVolume>,
+    /// The commands that have not ended.
+    pub unfinished: Vec<String>,
+    /// The hosts of these disks that have not answered, and why.
+    pub unreachable: BTreeMap<HostName, Message>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedDisk {
+    pub name: ResourceName,
+    pub domus: Vec<DomuName>,
+    /// Of all its volumes.
+    pub bytes: Option<Size>,
+    pub replicas: Vec<ListedReplica>,
+    pub resync_percent: Option<u8>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedReplica {
+    pub host: HostName,
+    pub volumes: Vec<String>,
+    /// `None`: it is down, or its host has not answered.
+    pub disk: Option<Disk>,
+    pub connected: bool,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedGroup {
+    pub host: HostName,
+    pub name: String,
+    pub free_bytes: Size,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct LeftVolume {
+    pub host: HostName,
+    pub volume: String,
+    pub bytes: Option<Size>,
+    /// The command that removes it, or that first takes it out of DRBD.
+    pub command: String,
+    #[serde(skip)]
+    pub job_id: Option<u32>,
+}
+
+impl DiskListing {
+    pub(crate) fn of(survey: &Survey) -> DiskListing {
+        let mut listing = DiskListing {
+            version: 1,
+            unfinished: unique(survey.jobs().iter().map(|job| job.command.clone())),
+            ..DiskListing::default()
+        };
+        for layout in survey.disks() {
+            listing.disks.push(listed_disk(layout, survey));
+            for site in layout.sites_with_disks() {
+                if let Some(missing) = survey.absence_of(&site.host) {
+                    listing
+                        .unreachable
+                        .insert(site.host.clone(), missing.why.clone());
+                }
+            }
+        }
+        let mut hosts = Vec::from_iter(&survey.hosts);
+        hosts.sort_by_key(|it| &it.host);
+        for host in hosts {
+            for group in &host.groups {
+                listing.volume_groups.push(ListedGroup {
+                    host: host.host.clone(),
+                    name: group.name.clone(),
+                    free_bytes: group.free,
+                });
+            }
+            listing.left_behind.extend(left_volumes(host));
+            listing.left_behind.extend(
+                host.own_layouts()
+                    .filter_map(|it| old_copy(host, it, survey)),
+            );
+        }
+        listing
+    }
+}
+
+fn listed_disk(layout: &ResourceLayout, survey: &Survey) -> ListedDisk {
+    let size_of = |site: &Site| {
+        let sizes = site
+            .volumes
+            .iter()
+            .map(|it| survey.device_size(&layout.sites, it.number));
+        sizes.map(|size| Some(size?.0)).sum::<Option<u64>>()
+    };
+    let mut listed = ListedDisk {
+        name: layout.name.clone(),
+        domus: survey.domus_on(layout),
+        bytes: layout.sites.first().and_then(size_of).map(Size),
+        replicas: Vec::new(),
+        resync_percent: None,
+    };
+    for site in layout.sites_with_disks() {
+        let replica = survey
+            .find(&site.host)
+            .and_then(|host| host.replica(&layout.name));
+        if let Some(NextStep::Resync { percent, .. }) = replica.and_then(resync_of) {
+            listed.resync_percent = Some(percent);
+        }
+        let states = replica
+            .into_iter()
+            .flat_map(|it| &it.volumes)
+            .map(|it| &it.disk);
+        listed.replicas.push(ListedReplica {
+            host: site.host.clone(),
+            volumes: site.volumes.iter().map(|it| it.disk.clone()).collect(),
+            disk: states.min_by_key(|disk| **disk == Disk::UpToDate).cloned(),
+            connected: replica.is_some_and(|it| it.is_connected()),
+        });
+    }
+    listed
+}
+
+/// The volumes that an unfinished move has taken out of DRBD. If its source is lost, they have the
+/// last data.
+pub(crate) fn volumes_in_reserve(host: &HostDisks) -> Vec<VolumeName> {
+    let mut names = Vec::new();
+    for job in &host.jobs {
+        let site = job.leaving_site().filter(|site| site.host == host.host);
+        let volumes = site.into_iter().flat_map(|site| &site.volumes);
+        for name in volumes.filter_map(|volume| VolumeName::of_path(&volume.disk)) {
+            names.extend([name.left_behind(job.id), name]);
+        }
+    }
+    names.retain(|name| host.volume(name).is_some() && !host.is_below_drbd(name));
+    names
+}
+
+/// The volumes that jobs have left on a host. Those of an unfinished one may still be needed.
+pub(crate) fn left_volumes(host: &HostDisks) -> Vec<LeftVolume> {
+    let mut left = Vec::new();
+    for volume in &host.volumes {
+        if let Some(id) = volume.abandoning_job()
+            && host.jobs.iter().all(|job| job.id != id)
+            && !host.is_below_drbd(&volume.name)
+        {
+            left.push(LeftVolume {
+                host: host.host.clone(),
+                volume: volume.name.path(),
+                bytes: Some(volume.size),
+                command: format!("lvremove {}", volume.name),
+                job_id: Some(id),
+            });
+        }
+    }
+    left
+}
+
+/// The replica that a host still has, although it has moved while that host was dead.
+fn old_copy(host: &HostDisks, layout: &ResourceLayout, survey: &Survey) -> Option<LeftVolume> {
+    let successor = survey.successor_of(&host.host, layout)?;
+    let new_site = successor
+        .sites
+        .iter()
+        .find(|site| !layout.has_host(&site.host))?;
+    let volume = layout.site(&host.host)?.volumes.first()?;
+    Some(LeftVolume {
+        host: host.host.clone(),
+        volume: volume.disk.clone(),
+        bytes: host.device_sizes.get(&volume.minor).copied(),
+        command: format!(
+            "xen-migrate disk move {} --from {} --to {}",
+            layout.name, host.host, new_site.host
+        ),
+        job_id: None,
+    })
+}

@@ -1,0 +1,53 @@
+//! The decisions of `xen-migrate disk`. A *disk* is a DRBD resource on logical volumes.
+//!
+//! A command becomes one [`job::DiskJob`] for each disk, which is saved on the hosts of that disk.
+//! A job says what is wanted, and nothing of how far it has got: [`next_step`] finds that in a
+//! [`survey::Survey`] of the hosts. So an interrupted command and a new one take the same way.
+//!
+//! Data and metadata are written only to a volume that still has its temporary name, which contains
+//! the job's random number. Renaming it is the one step that hands it over to DRBD.
+
+pub(crate) mod add;
+pub(crate) mod checks;
+pub(crate) mod choose;
+pub(crate) mod conf_text;
+pub(crate) mod edit;
+mod grow;
+pub(crate) mod job;
+pub(crate) mod listing;
+mod new_replica;
+pub(crate) mod plan;
+mod rebuild;
+pub(crate) mod relocate;
+pub(crate) mod request;
+pub(crate) mod survey;
+pub(crate) mod volume;
+
+use crate::core::advice::Note;
+use crate::core::names::HostName;
+use edit::FileChange;
+use job::{DiskJob, DiskWork, NextStep};
+use survey::Survey;
+
+/// What has to be done next. The error says why nothing can be done now.
+pub(crate) fn next_step(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note> {
+    match &job.work {
+        DiskWork::Add(new_disk) => add::next_step(job, new_disk, survey),
+        DiskWork::Grow(size) => grow::next_step(job, *size, survey),
+        DiskWork::Move(relocation) => relocate::next_step(job, relocation, survey),
+        DiskWork::Rebuild(host) => rebuild::next_step(job, host, survey),
+    }
+}
+
+/// The changes that the job still has to make to drbd.conf.
+pub(crate) fn conf_changes(
+    job: &DiskJob,
+    survey: &Survey,
+) -> Result<Vec<(HostName, FileChange)>, Note> {
+    match &job.work {
+        DiskWork::Add(_) => add::conf_changes(job, survey),
+        DiskWork::Grow(_) => Ok(Vec::new()),
+        DiskWork::Move(relocation) => relocate::conf_changes(job, relocation, survey),
+        DiskWork::Rebuild(host) => rebuild::conf_changes(job, host, survey),
+    }
+}

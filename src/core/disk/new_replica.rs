@@ -1,0 +1,262 @@
+//! The steps that `add`, `move` and `rebuild` share: making the volumes of a replica, connecting
+//! it, and waiting until it has the data.
+
+use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
+use super::survey::{HostDisks, Survey, volume_below};
+use super::volume::VolumeName;
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::layout::Site;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Replica, Replication};
+use crate::core::replication::connect::may_adjust;
+use crate::core::size::{MIB, Size};
+use crate::msg;
+
+/// How much one step writes. Even a slow disk does that within the time limit of a login.
+const FILL_BYTES: u64 = 1024 * MIB;
+
+/// The steps that the volumes of the new replicas still need.
+pub(super) fn volume_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
+    let mut tasks = Vec::new();
+    for site in job.new_sites() {
+        let steps = volume_steps(job, site, survey)?.into_iter();
+        tasks.extend(steps.map(|step| (site.host.clone(), step)));
+    }
+    Ok(tasks)
+}
+
+fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskStep>, Note> {
+    let host = survey.host(&site.host)?;
+    let mut steps = Vec::new();
+    for configured in &site.volumes {
+        let mut in_kernel = host
+            .replica(&job.resource)
+            .into_iter()
+            .flat_map(|it| &it.volumes);
+        if in_kernel.any(|it| it.number == configured.number && !it.disk.is_lost()) {
+            continue;
+        }
+        let volume = volume_below(configured, &site.host)?;
+        let size = host
+            .group(&volume.group)?
+            .size_for(data_size(job, configured.number, survey)?, job.peer_count());
+        let is_rebuild = matches!(job.work, DiskWork::Rebuild(_));
+        // A move that was given up has not renamed the old volume.
+        let was_left = job
+            .former_replicas
+            .iter()
+            .any(|it| it.host == site.host && it.has_old_copy)
+            && !host.is_below_drbd(&volume);
+        match host.volume(&volume) {
+            Some(made) if made.was_made_by(job.id) && made.size >= size => continue,
+            Some(old) if (is_rebuild || was_left) && !old.is_open => {
+                steps.push(DiskStep::LeaveBehind(volume.clone()))
+            }
+            Some(made)
+                if !host.is_below_drbd(&volume)
+                    && host.jobs.iter().any(|it| made.was_made_by(it.id)) =>
+            {
+                let what = msg!(
+                    "An unfinished command has made the volume {} on {}.",
+                    volume,
+                    site.host
+                );
+                let remove =
+                    Advice::If(msg!("you no longer need it"), format!("lvremove {volume}"));
+                return Err(Note::new(what, [remove.on(&site.host)]));
+            }
+            None if is_rebuild || !host.is_below_drbd(&volume) => {}
+            _ => {
+                return Err(
+                    msg!("The volume {} on {} is already in use.", volume, site.host).into(),
+                );
+            }
+        }
+        if !volume.is_valid() {
+            return Err(msg!(
+                "{} is too long for LVM, or has a word that LVM reserves.",
+                volume
+            )
+            .into());
+        }
+        if host.volume(&volume.temporary(job.id)).is_none() {
+            steps.push(DiskStep::CreateVolume(volume.clone(), size));
+        }
+        if let DiskWork::Add(disk) = &job.work {
+            steps.extend(fill_steps(disk, &volume, size, *site == job.sites[0]));
+        }
+        steps.push(DiskStep::CompleteVolume {
+            volume,
+            minor: configured.minor,
+        });
+    }
+    Ok(steps)
+}
+
+fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> {
+    match &job.work {
+        DiskWork::Add(disk) => Ok(disk.size),
+        _ => survey
+            .device_size(job.staying_sites(), volume)
+            .ok_or_else(|| no_source(job)),
+    }
+}
+
+/// Overwrites what an earlier guest has left. With an image, DRBD does that on the further hosts.
+fn fill_steps(
+    disk: &AddedDisk,
+    volume: &VolumeName,
+    size: Size,
+    is_first_host: bool,
+) -> Vec<DiskStep> {
+    let parts = match &disk.image {
+        None => vec![(None, 0..size.0)],
+        // Direct writes must begin at a whole block, so the image overwrites the first zeros.
+        Some(image) if is_first_host => vec![
+            (None, image.size.0 / MIB * MIB..size.0),
+            (Some(&image.path), 0..image.size.0),
+        ],
+        Some(_) => Vec::new(),
+    };
+    let mut steps = Vec::new();
+    for (image, bytes) in parts {
+        for offset in bytes.clone().step_by(FILL_BYTES as usize) {
+            let length = FILL_BYTES.min(bytes.end - offset);
+            steps.push(DiskStep::Fill {
+                volume: volume.clone(),
+                image: image.cloned(),
+                offset,
+                length,
+            });
+        }
+    }
+    steps
+}
+
+/// Checks that a staying host has the data, and that no other one is cut off from it.
+pub(super) fn check_source(
+    job: &DiskJob,
+    survey: &Survey,
+    is_good: fn(&Replica) -> bool,
+) -> Result<(), Note> {
+    let mut has_source = false;
+    for site in job.staying_sites() {
+        let host = survey.host(&site.host)?;
+        has_source |= is_good(host.running_replica(&job.resource)?);
+        let is_to_staying =
+            |link: &DrbdLink<'_>| job.staying_sites().any(|it| link.leads_to(&it.host));
+        if host
+            .links(&job.resource)
+            .iter()
+            .any(|link| is_to_staying(link) && !link.is_connected())
+        {
+            return Err(host.state_as_obstacle(&job.resource));
+        }
+    }
+    if has_source {
+        Ok(())
+    } else {
+        Err(no_source(job))
+    }
+}
+
+fn no_source(job: &DiskJob) -> Note {
+    msg!("No other host has an UpToDate copy of {}.", job.resource).into()
+}
+
+/// Brings the new replicas up, and then has the others connect to them.
+pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
+    let resource = &job.resource;
+    let is_apart = |host: &HostDisks| {
+        let mut links = host.links(resource).into_iter();
+        links.any(|link| link.peer.is_none() || link.is_standalone())
+    };
+    let mut tasks = Vec::new();
+    let mut may_have_changes = false;
+    for site in job.new_sites() {
+        let host = survey.host(&site.host)?;
+        if !host.has_all_disks_attached(resource) {
+            tasks.push((site.host.clone(), DiskStep::Adjust));
+        }
+        let mut volumes = host
+            .replica(resource)
+            .into_iter()
+            .flat_map(|it| &it.volumes);
+        may_have_changes |= volumes.any(|volume| !volume.disk.is_unusable());
+    }
+    if !tasks.is_empty() {
+        return Ok(tasks);
+    }
+    for site in &job.sites {
+        let host = survey.host(&site.host)?;
+        if !is_apart(host) {
+            continue;
+        }
+        // Only a replica that has been complete can be one side of a split brain.
+        if may_have_changes {
+            check_adjust(job, host)?;
+        }
+        survey.check_domus_are_at_rest(job)?;
+        tasks.push((site.host.clone(), DiskStep::Adjust));
+    }
+    Ok(tasks)
+}
+
+pub(super) fn check_adjust(job: &DiskJob, host: &HostDisks) -> Result<(), Note> {
+    let config = host
+        .config_of(&job.resource)
+        .ok_or_else(|| conf_has_changed(job, host))?;
+    may_adjust(config, host.replica(&job.resource)).map_err(|refusal| refusal.message().into())
+}
+
+pub(super) fn conf_has_changed(job: &DiskJob, host: &HostDisks) -> Note {
+    msg!(
+        "drbd.conf on {} does not have {} as this command expects it.",
+        host.host,
+        job.resource
+    )
+    .into()
+}
+
+/// Whether the host's drbd.conf has the resource as it is to be in the end.
+pub(super) fn has_final_conf(job: &DiskJob, host: &HostDisks) -> bool {
+    host.own_layout(&job.resource)
+        .is_some_and(|layout| job.has_sites_of(layout))
+}
+
+pub(super) fn demotions(job: &DiskJob, survey: &Survey) -> Vec<DiskTask> {
+    let hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
+    let promoted = hosts.filter(|host| host.left_promoted.contains(&job.resource));
+    promoted
+        .map(|host| (host.host.clone(), DiskStep::Demote))
+        .collect()
+}
+
+/// Done when these sites are connected and UpToDate.
+pub(super) fn await_resync<'a>(
+    job: &DiskJob,
+    sites: impl IntoIterator<Item = &'a Site>,
+    survey: &Survey,
+) -> Result<NextStep, Note> {
+    for site in sites.into_iter().filter(|site| site.has_disks()) {
+        let host = survey.host(&site.host)?;
+        let replica = host.running_replica(&job.resource)?;
+        if let Some(resync) = resync_of(replica) {
+            return Ok(resync);
+        }
+        if !replica.is_connected() || !replica.is_up_to_date() {
+            return Err(host.state_as_obstacle(&job.resource));
+        }
+    }
+    Ok(NextStep::Done)
+}
+
+pub(super) fn resync_of(replica: &Replica) -> Option<NextStep> {
+    let mut volumes = Vec::from_iter(replica.peers.iter().flat_map(|peer| &peer.volumes));
+    volumes.retain(|it| it.replication != Replication::Off && !it.replication.is_established());
+    let progress = volumes.iter().filter_map(|it| it.sync_progress).min();
+    (!volumes.is_empty()).then(|| NextStep::Resync {
+        kib_left: volumes.iter().filter_map(|it| it.out_of_sync_kib).sum(),
+        percent: (progress.unwrap_or(0) / 100) as u8,
+    })
+}

@@ -1,0 +1,433 @@
+//! Turns a request into jobs, or says why it is refused.
+
+use super::checks::{check_hosts, check_layout, check_space, unfinished};
+use super::choose::prefer;
+use super::edit::FileChange;
+use super::job::{DiskJob, DiskTask, DiskWork, Relocation};
+use super::new_replica::volume_tasks;
+use super::request::{DiskRequest, DiskWish};
+use super::survey::Survey;
+use super::{add, conf_changes, grow, rebuild, relocate};
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::similar::did_you_mean;
+use crate::core::size::Size;
+use crate::msg;
+
+#[derive(Debug, Default)]
+pub(crate) struct DiskPlan {
+    /// The disks of one domU follow each other.
+    pub jobs: Vec<PlannedJob>,
+    /// The disks that `ALL` leaves as they are.
+    pub skipped: Vec<(ResourceName, Note)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct PlannedJob {
+    pub job: DiskJob,
+    pub is_resumed: bool,
+    pub volume_tasks: Vec<DiskTask>,
+    pub file_changes: Vec<(HostName, FileChange)>,
+    /// The unfinished jobs whose place it takes.
+    pub replaced: Vec<DiskJob>,
+}
+
+struct DiskPlanner<'a> {
+    request: &'a DiskRequest,
+    survey: &'a Survey,
+    /// The random number of this run.
+    run: u32,
+    plan: DiskPlan,
+}
+
+pub(crate) fn plan(request: &DiskRequest, survey: &Survey, run: u32) -> CommandResult<DiskPlan> {
+    if let Some(host) = request
+        .choices
+        .hosts()
+        .find(|host| survey.find(host).is_none())
+    {
+        return Err(Failure::new(
+            Exit::Usage,
+            msg!(
+                "--vg or --address names {}, which is none of the hosts.",
+                host
+            ),
+        ));
+    }
+    let mut planner = DiskPlanner {
+        request,
+        survey,
+        run,
+        plan: DiskPlan::default(),
+    };
+    planner.resume_jobs()?;
+    if planner.plan.jobs.is_empty() || request.resource.is_none() {
+        planner.add_new_jobs()?;
+    }
+    let mut plan = planner.plan;
+    add_table_changes(&mut plan, survey).map_err(refusal)?;
+    let tasks = Vec::from_iter(plan.jobs.iter().flat_map(|it| it.volume_tasks.clone()));
+    check_space(&tasks, survey).map_err(refusal)?;
+    Ok(plan)
+}
+
+fn refusal(why: Note) -> Failure {
+    Failure::of_note(Exit::Refused, why)
+}
+
+fn unreachable(why: Note) -> Failure {
+    Failure::of_note(Exit::Unreachable, why)
+}
+
+/// Checks that the hosts answer without which the job cannot go on.
+pub(crate) fn check_hosts_answer(job: &DiskJob, survey: &Survey) -> CommandResult<()> {
+    // A tiebreaker follows a new size by itself.
+    let is_needed = |site: &&Site| site.has_disks() || !matches!(job.work, DiskWork::Grow(_));
+    for site in job.sites.iter().filter(is_needed) {
+        survey.host(&site.host).map_err(unreachable)?;
+    }
+    match job.leaving_site() {
+        Some(site) => relocate::check_old_host(job, &site.host, survey).map_err(unreachable),
+        None => Ok(()),
+    }
+}
+
+impl<'a> DiskPlanner<'a> {
+    fn resume_jobs(&mut self) -> CommandResult<()> {
+        for job in self.survey.jobs() {
+            let mut job = job.clone();
+            if !self.request.continues(&job) {
+                continue;
+            }
+            if let DiskWork::Grow(_) = job.work {
+                // A replica may have moved since.
+                job.sites = self.named_disks()?[0].sites.clone();
+            }
+            let others = self.all_jobs();
+            relocate::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
+            job.run = self.run;
+            check_hosts_answer(&job, self.survey)?;
+            // What is in the way now may pass, as after a boot. The run waits for that.
+            self.plan.jobs.push(PlannedJob {
+                is_resumed: true,
+                volume_tasks: self.volume_tasks(&job).unwrap_or_default(),
+                file_changes: conf_changes(&job, self.survey).unwrap_or_default(),
+                replaced: Vec::new(),
+                job,
+            });
+        }
+        // The domU with a single copy comes first.
+        self.plan
+            .jobs
+            .sort_by_key(|it| !self.survey.has_begun(&it.job));
+        Ok(())
+    }
+
+    fn add_new_jobs(&mut self) -> CommandResult<()> {
+        let (request, survey) = (self.request, self.survey);
+        if let (DiskWish::Add { hosts, disk }, Some(resource)) = (&request.wish, &request.resource)
+        {
+            self.check_fleet_answers()?;
+            let sites =
+                add::choose_sites(resource, hosts, &request.choices, survey).map_err(refusal)?;
+            return self.push(self.new_job(resource, sites, DiskWork::Add(disk.clone())));
+        }
+
+        let mut disks = self.named_disks()?;
+        disks.retain(|disk| self.plan.jobs.iter().all(|it| it.job.resource != disk.name));
+        disks.sort_by_cached_key(|disk| survey.domus_on(disk));
+        let mut staying_domus = Vec::new();
+        for disk in disks {
+            match self.add_job_for(disk) {
+                Err(failure) if request.resource.is_none() && failure.exit == Exit::Refused => {
+                    self.plan
+                        .skipped
+                        .push((disk.name.clone(), failure.to_note()));
+                    staying_domus.extend(survey.domus_on(disk));
+                }
+                result => result?,
+            }
+        }
+
+        // A domU with its disks on different standbys could run on neither.
+        let DiskPlan { jobs, skipped } = &mut self.plan;
+        jobs.retain(
+            |PlannedJob {
+                 job, is_resumed, ..
+             }| {
+                match job.domus.iter().find(|domu| staying_domus.contains(domu)) {
+                    Some(domu) if !is_resumed && job.leaving_site().is_some() => {
+                        skipped.push((
+                            job.resource.clone(),
+                            msg!("Another disk of {} cannot move.", domu).into(),
+                        ));
+                        false
+                    }
+                    _ => true,
+                }
+            },
+        );
+        Ok(())
+    }
+
+    /// A host that is not seen may use any minor and any name.
+    fn check_fleet_answers(&self) -> CommandResult<()> {
+        let disks = self.survey.disks();
+        for Site { host, .. } in disks.iter().flat_map(|disk| disk.sites_with_disks()) {
+            if !self.survey.counts_as_dead(host) {
+                self.survey.host(host).map_err(unreachable)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The disk with the name, or those that `ALL` stands for.
+    fn named_disks(&self) -> CommandResult<Vec<&'a ResourceLayout>> {
+        let survey = self.survey;
+        let mut disks = survey.disks();
+        disks.retain(|disk| self.request.covers(&disk.name));
+        let host = match &self.request.wish {
+            DiskWish::Move { from: host, .. } | DiskWish::Rebuild(host) => host,
+            _ => &survey.hosts[0].host,
+        };
+        let is_on_host = |disk: &&ResourceLayout| {
+            disk.has_host(host)
+                || survey
+                    .find(host)
+                    .is_some_and(|it| it.own_layout(&disk.name) == Some(disk))
+                || self.old_copy(disk, host).is_some()
+        };
+        let Some(name) = &self.request.resource else {
+            disks.retain(is_on_host);
+            return Ok(disks);
+        };
+        prefer(&mut disks, is_on_host);
+        if let DiskWish::Move { to, .. } = &self.request.wish {
+            prefer(&mut disks, |disk| disk.has_host(to));
+        }
+        match disks.len() {
+            0 => Err(self.unknown_disk(name)),
+            1 => Ok(disks),
+            _ => Err(refusal(
+                msg!(
+                    "Several disks are called {}. Type this on a host of the one that you mean.",
+                    name
+                )
+                .into(),
+            )),
+        }
+    }
+
+    fn unknown_disk(&self, name: &ResourceName) -> Failure {
+        if let Err(failure) = self.check_fleet_answers() {
+            return failure;
+        }
+        let configs = self.survey.hosts.iter().flat_map(|host| &host.configs);
+        let namesakes = configs.filter(|config| config.domu.as_str() == name.as_str());
+        let its_disks = unique(namesakes.flat_map(|config| &config.resources));
+        let names = Vec::from_iter(self.survey.disks().iter().map(|disk| &disk.name));
+        let advice = if its_disks.is_empty() {
+            did_you_mean(name.as_str(), &names).unwrap_or(OwnCommand::Disks.as_see())
+        } else {
+            Advice::Do(msg!(
+                "The domU of that name has these: {}",
+                join(its_disks, ", ")
+            ))
+        };
+        Failure::of_note(
+            Exit::Usage,
+            Note::new(msg!("No host has a DRBD resource {}.", name), [advice]),
+        )
+    }
+
+    /// What a host that was dead during a move still has of the disk.
+    fn old_copy(&self, disk: &ResourceLayout, host: &HostName) -> Option<&'a Site> {
+        let own = self.survey.find(host)?.own_layout(&disk.name)?;
+        let successor = self.survey.successor_of(host, own)?;
+        own.site(host).filter(|_| successor.sites == disk.sites)
+    }
+
+    fn add_job_for(&mut self, disk: &ResourceLayout) -> CommandResult<()> {
+        let job = match &self.request.wish {
+            DiskWish::Add { .. } => None,
+            DiskWish::Grow(size) => self.job_to_grow(disk, *size)?,
+            DiskWish::Move { from, to } => self.job_to_move(disk, from, to).map_err(refusal)?,
+            DiskWish::Rebuild(host) => self.job_to_rebuild(disk, host).map_err(refusal)?,
+        };
+        match job {
+            Some(job) => self.push(DiskJob {
+                domus: self.survey.domus_on(disk),
+                former_replicas: self.survey.former_replicas(&job),
+                ..job
+            }),
+            None => Ok(()),
+        }
+    }
+
+    fn job_to_grow(&self, disk: &ResourceLayout, size: Size) -> CommandResult<Option<DiskJob>> {
+        let job = self.new_job(&disk.name, disk.sites.clone(), DiskWork::Grow(size));
+        // Its new volumes would be too small.
+        if let Some(other) = self
+            .other_jobs_on(&job)
+            .find(|it| self.survey.has_begun(it))
+        {
+            return Err(refusal(unfinished(other)));
+        }
+        check_layout(disk, self.survey).map_err(refusal)?;
+        check_hosts_answer(&job, self.survey)?;
+        Ok(grow::is_needed(disk, size, self.survey)
+            .map_err(refusal)?
+            .then_some(job))
+    }
+
+    fn job_to_move(
+        &self,
+        disk: &ResourceLayout,
+        from: &HostName,
+        to: &HostName,
+    ) -> Result<Option<DiskJob>, Note> {
+        check_layout(disk, self.survey)?;
+        let target = self.survey.host(to)?;
+        let (from, sites) = match (disk.site(from), self.old_copy(disk, from)) {
+            (Some(from), _) if from.has_disks() => {
+                let jobs = self.all_jobs();
+                (
+                    from,
+                    relocate::choose_sites(
+                        disk,
+                        from,
+                        target,
+                        &self.request.choices,
+                        &jobs,
+                        self.survey,
+                    )?,
+                )
+            }
+            (None, Some(old)) if disk.has_host(to) => (old, disk.sites.clone()),
+            (None, None) if disk.has_host(to) => {
+                relocate::check_has_moved(&disk.name, from, target, self.survey)?;
+                return Ok(None);
+            }
+            _ => return Err(no_replica(disk, from)),
+        };
+        let relocation = Relocation {
+            from: from.clone(),
+            to: target.host.clone(),
+            is_cleanup: disk.has_host(to),
+        };
+        let mut job = self.new_job(&disk.name, sites, DiskWork::Move(relocation));
+        relocate::avoid_port_of_dead_host(&mut job, &self.all_jobs(), self.survey)?;
+        Ok(Some(job))
+    }
+
+    fn job_to_rebuild(
+        &self,
+        disk: &ResourceLayout,
+        host: &HostName,
+    ) -> Result<Option<DiskJob>, Note> {
+        if self.request.resource.is_none()
+            && self.survey.host(host)?.has_all_disks_attached(&disk.name)
+        {
+            return Ok(None);
+        }
+        check_layout(disk, self.survey)?;
+        let site = disk.site(host).filter(|site| site.has_disks());
+        let work = DiskWork::Rebuild(site.ok_or_else(|| no_replica(disk, host))?.host.clone());
+        Ok(Some(self.new_job(&disk.name, disk.sites.clone(), work)))
+    }
+
+    fn new_job(&self, resource: &ResourceName, sites: Vec<Site>, work: DiskWork) -> DiskJob {
+        DiskJob {
+            id: self.run.wrapping_add(self.plan.jobs.len() as u32),
+            run: self.run,
+            command: self.request.command.clone(),
+            resource: resource.clone(),
+            sites,
+            domus: Vec::new(),
+            former_replicas: Vec::new(),
+            work,
+        }
+    }
+
+    /// The unfinished ones, and those of this plan.
+    fn all_jobs(&self) -> Vec<&DiskJob> {
+        let mut jobs = self.survey.jobs();
+        jobs.extend(self.plan.jobs.iter().map(|it| &it.job));
+        jobs
+    }
+
+    /// The unfinished jobs on the same disk.
+    fn other_jobs_on(&self, job: &DiskJob) -> impl Iterator<Item = &'a DiskJob> {
+        let shares_a_host =
+            |other: &DiskJob| other.hosts().iter().any(|it| has_host(&job.hosts(), it));
+        self.survey
+            .jobs()
+            .into_iter()
+            .filter(move |other| other.resource == job.resource && shares_a_host(other))
+    }
+
+    fn push(&mut self, job: DiskJob) -> CommandResult<()> {
+        check_hosts_answer(&job, self.survey)?;
+        let planned = self.checked(job).map_err(refusal)?;
+        self.plan.jobs.push(planned);
+        Ok(())
+    }
+
+    fn checked(&self, job: DiskJob) -> Result<PlannedJob, Note> {
+        let survey = self.survey;
+        check_hosts(&job, survey)?;
+        match &job.work {
+            DiskWork::Add(_) => {}
+            DiskWork::Grow(_) => grow::check_can_begin(&job, survey)?,
+            DiskWork::Move(relocation) => relocate::check_can_leave(&job, relocation, survey)?,
+            DiskWork::Rebuild(host) => rebuild::check_can_begin(&job, host, survey)?,
+        }
+        let replaced = self
+            .other_jobs_on(&job)
+            .filter(|other| job.supersedes(other))
+            .cloned()
+            .collect();
+        Ok(PlannedJob {
+            is_resumed: false,
+            volume_tasks: self.volume_tasks(&job)?,
+            file_changes: conf_changes(&job, survey)?,
+            replaced,
+            job,
+        })
+    }
+
+    fn volume_tasks(&self, job: &DiskJob) -> Result<Vec<DiskTask>, Note> {
+        match job.work {
+            DiskWork::Grow(size) => grow::extend_tasks(job, size, self.survey),
+            _ => volume_tasks(job, self.survey),
+        }
+    }
+}
+
+fn no_replica(disk: &ResourceLayout, host: &HostName) -> Note {
+    let hosts = disk.sites_with_disks().map(|site| &site.host);
+    msg!(
+        "{} has no replica of {}; these have: {}",
+        host,
+        disk.name,
+        join(hosts, ", ")
+    )
+    .into()
+}
+
+fn add_table_changes(plan: &mut DiskPlan, survey: &Survey) -> Result<(), Note> {
+    let mut moved = Vec::new();
+    for PlannedJob {
+        job, file_changes, ..
+    } in &mut plan.jobs
+    {
+        if let DiskWork::Move(relocation) = &job.work {
+            file_changes.extend(relocate::table_changes(job, relocation, &moved, survey)?);
+            moved.push(&job.resource);
+        }
+    }
+    Ok(())
+}

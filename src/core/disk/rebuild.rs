@@ -1,0 +1,96 @@
+//! `disk rebuild`: new volumes for a host that has lost its replica. They are attached while the
+//! host stays connected, so no guest waits for a fence.
+
+use super::edit::FileChange;
+use super::job::{DiskJob, DiskStep, NextStep};
+use super::new_replica::{
+    await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
+};
+use super::survey::{HostDisks, Survey};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::Replica;
+use crate::core::names::{HostName, ResourceName};
+use crate::msg;
+
+/// Refuses to replace what may be good data.
+pub(super) fn check_is_lost(resource: &ResourceName, host: &HostDisks) -> Result<(), Note> {
+    if host.has_all_disks_attached(resource) {
+        let state = host.running_replica(resource)?.describe();
+        return Err(msg!(
+            "The disk on {} works, and is not replaced: {}",
+            host.host,
+            state
+        )
+        .into());
+    }
+    // After a boot or a `drbdadm down`, its data may be the newest.
+    let has_good_peer = host.links(resource).iter().any(|link| link.is_up_to_date());
+    if host.with_unused_metadata.contains(resource) && !has_good_peer {
+        let what = msg!(
+            "The volume of {} on {} may still have its data, which DRBD has not compared with a peer's.",
+            resource,
+            host.host
+        );
+        let advice = Advice::If(
+            msg!("the disk is good"),
+            format!("drbdadm adjust {resource}"),
+        );
+        return Err(Note::new(what, [advice.on(&host.host)]));
+    }
+    Ok(())
+}
+
+pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<(), Note> {
+    check_is_lost(&job.resource, survey.host(host)?)?;
+    check_source(job, survey, Replica::is_up_to_date)?;
+    survey.check_domus_are_at_rest(job)
+}
+
+pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<NextStep, Note> {
+    let changes = conf_changes(job, host, survey)?.into_iter();
+    // A source that has booted meanwhile is only Consistent.
+    check_source(job, survey, Replica::may_be_newest)?;
+    let mut tasks = volume_tasks(job, survey)?;
+    if tasks
+        .iter()
+        .any(|(_, step)| matches!(step, DiskStep::LeaveBehind(_)))
+        && !survey.has_begun(job)
+    {
+        check_is_lost(&job.resource, survey.host(host)?)?;
+    }
+    tasks.extend(changes.map(|(host, change)| (host, DiskStep::WriteConf(change))));
+    if tasks.is_empty() {
+        tasks = connect_tasks(job, survey)?;
+    }
+    if tasks.is_empty() {
+        return await_resync(job, job.new_sites(), survey);
+    }
+    Ok(NextStep::Do(tasks))
+}
+
+/// A new machine gets the resource as a peer has it.
+pub(super) fn conf_changes(
+    job: &DiskJob,
+    host: &HostName,
+    survey: &Survey,
+) -> Result<Vec<(HostName, FileChange)>, Note> {
+    let (resource, target) = (&job.resource, survey.host(host)?);
+    let mut changes = Vec::new();
+    for site in &job.sites {
+        let peer = survey.host(&site.host)?;
+        match peer.any_layout(resource) {
+            None if job.is_new(site) => {}
+            Some(layout) if has_final_conf(job, peer) => {
+                if changes.is_empty() && target.any_layout(resource).is_none() {
+                    let text = peer.file(&layout.file);
+                    let definition = text
+                        .definition_of(resource)
+                        .ok_or_else(|| conf_has_changed(job, peer))?;
+                    changes.push((host.clone(), target.change_to_define(resource, definition)?));
+                }
+            }
+            _ => return Err(conf_has_changed(job, peer)),
+        }
+    }
+    Ok(changes)
+}

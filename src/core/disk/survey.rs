@@ -1,0 +1,449 @@
+//! What the hosts show of their disks.
+
+use super::conf_text::statements;
+use super::edit::{FileChange, FileText};
+use super::job::DiskJob;
+use super::volume::{LvmVolume, VolumeGroup, VolumeName};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig};
+use crate::core::former_replica::{FormerReplica, was_replaced};
+use crate::core::inventory::ConfigSummary;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
+use crate::core::size::Size;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const DRBD_CONF: &str = "/etc/drbd.conf";
+pub(crate) const RESOURCE_FOLDER: &str = "/etc/drbd.d";
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Survey {
+    /// The first is the one on which the command was typed.
+    pub hosts: Vec<HostDisks>,
+    pub missing: BTreeMap<HostName, MissingHost>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct MissingHost {
+    pub why: Message,
+    /// It has shown no sign of life.
+    pub is_silent: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct HostDisks {
+    pub host: HostName,
+    /// All hosts that it knows of.
+    pub peers: Vec<HostName>,
+    pub dead_hosts: Vec<HostName>,
+    pub former_replicas: Vec<FormerReplica>,
+    pub has_migration_key: bool,
+    pub is_in_cluster: bool,
+    /// The path of `xen-drbd`, if the resources there should have its handlers.
+    pub handler_program: Option<String>,
+
+    /// `None` for one that `disk` does not work with.
+    pub version: Option<DrbdVersion>,
+    pub conf: ConfLayout,
+    pub configured: Vec<ResourceConfig>,
+    pub replicas: Vec<Replica>,
+    pub in_kernel: UsedByDrbd,
+    /// By minor.
+    pub device_sizes: BTreeMap<u32, Size>,
+    /// The resources whose metadata has never been part of a data generation.
+    pub never_written: Vec<ResourceName>,
+    /// The resources without a disk in the kernel, whose volumes may have metadata.
+    pub with_unused_metadata: Vec<ResourceName>,
+    /// The resources that an interrupted step may have left Primary.
+    pub left_promoted: Vec<ResourceName>,
+
+    pub groups: Vec<VolumeGroup>,
+    pub volumes: Vec<LvmVolume>,
+    /// The files of drbd.conf and the table, by path.
+    pub files: BTreeMap<String, FileText>,
+    pub symlinks: Vec<String>,
+
+    /// These three are not read again after each step, because Xen is slow to ask.
+    pub configs: Vec<ConfigSummary>,
+    pub paths_in_use: Vec<String>,
+    /// The domUs whose home it is, or that it has in place of their home.
+    pub kept_domus: Vec<DomuName>,
+    /// The domUs that are being migrated or started.
+    pub busy_domus: Vec<DomuName>,
+    pub jobs: Vec<DiskJob>,
+    /// The `disk` command that was typed there and still runs.
+    pub running_command: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct UsedByDrbd {
+    pub names: BTreeSet<String>,
+    pub minors: BTreeSet<u32>,
+    pub ports: BTreeSet<u16>,
+}
+
+impl UsedByDrbd {
+    /// Reads the output of `drbdsetup show`.
+    pub(crate) fn parse(shown: &str) -> Option<UsedByDrbd> {
+        let mut used = UsedByDrbd::default();
+        for resource in statements(shown)? {
+            used.names.insert(resource.word(1).to_string());
+            for statement in resource.with_descendants() {
+                let last = statement.words.last().map_or("", |word| word.text);
+                match (statement.word(0), last.rsplit_once(':')) {
+                    ("device", _) => used.minors.extend(last.parse::<u32>()),
+                    ("address" | "_this_host", Some((_, port))) => {
+                        used.ports.extend(port.parse::<u16>())
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Some(used)
+    }
+
+    fn add_site(&mut self, resource: &ResourceName, site: &Site) {
+        self.names.insert(resource.to_string());
+        self.minors
+            .extend(site.volumes.iter().map(|volume| volume.minor));
+        self.ports.insert(site.address.port());
+    }
+
+    fn add_resource(&mut self, layout: &ResourceLayout) {
+        self.names.insert(layout.name.to_string());
+        self.minors.extend(&layout.minors);
+        self.ports.extend(&layout.ports);
+    }
+}
+
+impl HostDisks {
+    /// The resource, even if it is only on other hosts.
+    pub(crate) fn any_layout(&self, resource: &ResourceName) -> Option<&ResourceLayout> {
+        self.conf.resources.iter().find(|it| it.name == *resource)
+    }
+
+    pub(crate) fn own_layouts(&self) -> impl Iterator<Item = &ResourceLayout> {
+        self.conf
+            .resources
+            .iter()
+            .filter(|layout| self.is_own(layout))
+    }
+
+    pub(crate) fn own_layout(&self, resource: &ResourceName) -> Option<&ResourceLayout> {
+        self.any_layout(resource)
+            .filter(|layout| self.is_own(layout))
+    }
+
+    fn is_own(&self, layout: &ResourceLayout) -> bool {
+        layout.has_host(&self.host) || (!layout.is_plain && self.config_of(&layout.name).is_some())
+    }
+
+    pub(crate) fn config_of(&self, resource: &ResourceName) -> Option<&ResourceConfig> {
+        self.configured.iter().find(|it| it.resource == *resource)
+    }
+
+    /// `None` if it is down.
+    pub(crate) fn replica(&self, resource: &ResourceName) -> Option<&Replica> {
+        self.replicas
+            .iter()
+            .find(|it| it.resource == *resource && it.is_up())
+    }
+
+    pub(crate) fn running_replica(&self, resource: &ResourceName) -> Result<&Replica, Note> {
+        self.replica(resource)
+            .ok_or_else(|| self.state_as_obstacle(resource))
+    }
+
+    pub(crate) fn has_all_disks_attached(&self, resource: &ResourceName) -> bool {
+        self.replica(resource).is_some_and(|replica| {
+            !replica.volumes.is_empty()
+                && replica.volumes.iter().all(|volume| !volume.disk.is_lost())
+        })
+    }
+
+    pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {
+        let peers = self.replica(resource).into_iter().flat_map(|it| &it.peers);
+        let mut volumes = peers.flat_map(|peer| &peer.volumes);
+        volumes.any(|it| {
+            matches!(
+                it.replication,
+                Replication::VerifySource | Replication::VerifyTarget
+            )
+        })
+    }
+
+    pub(crate) fn links(&self, resource: &ResourceName) -> Vec<DrbdLink<'_>> {
+        let replica = self.replica(resource);
+        replica.map_or(Vec::new(), |replica| {
+            links(replica, self.config_of(resource))
+        })
+    }
+
+    pub(crate) fn state_as_obstacle(&self, resource: &ResourceName) -> Note {
+        let down = Replica::unknown(resource);
+        let state = self.replica(resource).unwrap_or(&down).describe();
+        msg!("DRBD on {} is not ready for this: {}", self.host, state).into()
+    }
+
+    pub(crate) fn volume(&self, name: &VolumeName) -> Option<&LvmVolume> {
+        self.volumes.iter().find(|volume| volume.name == *name)
+    }
+
+    /// Whether drbd.conf puts a resource on the volume.
+    pub(crate) fn is_below_drbd(&self, name: &VolumeName) -> bool {
+        let mut volumes = self
+            .configured
+            .iter()
+            .flat_map(|resource| &resource.volumes);
+        volumes.any(|volume| VolumeName::of_path(&volume.disk).as_ref() == Some(name))
+    }
+
+    /// A group in which volumes can be made.
+    pub(crate) fn group(&self, name: &str) -> Result<&VolumeGroup, Note> {
+        match self.groups.iter().find(|group| group.name == name) {
+            None => Err(msg!("{} has no volume group {}.", self.host, name).into()),
+            Some(group) if group.is_partial => Err(Note::new(
+                msg!(
+                    "A disk of the volume group {} on {} is missing. Repair the group first.",
+                    name,
+                    self.host
+                ),
+                [Advice::See("pvs".to_string()).on(&self.host)],
+            )),
+            Some(group) => Ok(group),
+        }
+    }
+
+    /// What its kernel and its drbd.conf use on this host itself.
+    pub(crate) fn used(&self) -> UsedByDrbd {
+        let mut used = self.in_kernel.clone();
+        for layout in self.own_layouts() {
+            match layout.site(&self.host).filter(|_| layout.is_plain) {
+                Some(site) => used.add_site(&layout.name, site),
+                None => used.add_resource(layout),
+            }
+        }
+        used
+    }
+
+    pub(crate) fn file(&self, path: &str) -> FileText {
+        self.files.get(path).cloned().unwrap_or_default()
+    }
+
+    /// The change to this text, if it is safe.
+    pub(crate) fn change(&self, path: &str, after: FileText) -> Result<FileChange, Note> {
+        let change = FileChange {
+            path: path.to_string(),
+            before: self.file(path),
+            after,
+        };
+        if self.symlinks.contains(&change.path) {
+            return Err(change.refusal(&self.host, msg!("it is a symbolic link")));
+        }
+        if change.before.is_generated() {
+            return Err(change.refusal(&self.host, msg!("its comments say that a tool writes it")));
+        }
+        Ok(change)
+    }
+
+    /// The change that gives this host a resource.
+    pub(crate) fn change_to_define(
+        &self,
+        resource: &ResourceName,
+        definition: &str,
+    ) -> Result<FileChange, Note> {
+        let known = self.any_layout(resource).map(|layout| layout.file.clone());
+        let path = known
+            .clone()
+            .unwrap_or(format!("{RESOURCE_FOLDER}/{resource}.res"));
+        let change = self.change(
+            &path,
+            self.file(&path).with_definition(resource, definition),
+        )?;
+        if known.is_none() && !self.includes_resource_folder() {
+            let line = "include \"drbd.d/*.res\";";
+            return Err(msg!(
+                "{} on {} lacks this line: {}",
+                DRBD_CONF,
+                self.host,
+                Message::command(line)
+            )
+            .into());
+        }
+        Ok(change)
+    }
+
+    fn includes_resource_folder(&self) -> bool {
+        let text = self.file(DRBD_CONF);
+        let mut all = statements(&text.0).into_iter().flatten();
+        all.any(|it| {
+            it.word(0) == "include" && it.word(1).trim_start_matches("/etc/") == "drbd.d/*.res"
+        })
+    }
+}
+
+impl Survey {
+    pub(crate) fn find(&self, host: &HostName) -> Option<&HostDisks> {
+        self.hosts.iter().find(|it| it.host.same_host(host))
+    }
+
+    /// A host that is needed.
+    pub(crate) fn host(&self, host: &HostName) -> Result<&HostDisks, Note> {
+        self.find(host).ok_or_else(|| {
+            let why = self.absence_of(host).map(|missing| missing.why.clone());
+            msg!(
+                "{}: {}",
+                host,
+                why.unwrap_or_else(|| msg!("it was not asked"))
+            )
+            .into()
+        })
+    }
+
+    pub(crate) fn absence_of(&self, host: &HostName) -> Option<&MissingHost> {
+        let (_, missing) = self.missing.iter().find(|(name, _)| name.same_host(host))?;
+        Some(missing)
+    }
+
+    pub(crate) fn counts_as_dead(&self, host: &HostName) -> bool {
+        self.absence_of(host)
+            .is_some_and(|missing| missing.is_silent)
+            && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
+    }
+
+    /// Each disk once. Two pairs of hosts may each have a resource of the same name.
+    pub(crate) fn disks(&self) -> Vec<&ResourceLayout> {
+        let mut disks = BTreeMap::new();
+        for host in &self.hosts {
+            for layout in host.own_layouts() {
+                if self.successor_of(&host.host, layout).is_none() {
+                    disks
+                        .entry((&layout.name, layout.hosts()))
+                        .or_insert(layout);
+                }
+            }
+        }
+        disks.into_values().collect()
+    }
+
+    /// The resource as its other hosts have it now, if it has moved away from `host` without it.
+    pub(crate) fn successor_of(
+        &self,
+        host: &HostName,
+        layout: &ResourceLayout,
+    ) -> Option<&ResourceLayout> {
+        let own = &self.find(host)?.former_replicas;
+        let peers = self.hosts.iter().filter(|other| {
+            layout.has_host(&other.host)
+                || was_replaced(&layout.name, host, own, &other.former_replicas)
+        });
+        let mut theirs = peers.filter_map(|peer| peer.own_layout(&layout.name));
+        theirs.find(|other| other.is_plain && !other.has_host(host))
+    }
+
+    /// As a host that keeps its replica knows them.
+    pub(crate) fn former_replicas(&self, job: &DiskJob) -> Vec<FormerReplica> {
+        let host = job.staying_sites().find_map(|site| self.find(&site.host));
+        let all = host.into_iter().flat_map(|host| &host.former_replicas);
+        all.filter(|it| it.resource == job.resource)
+            .cloned()
+            .collect()
+    }
+
+    /// The configs on the hosts of a disk that use it.
+    pub(crate) fn configs_on(&self, layout: &ResourceLayout) -> Vec<&ConfigSummary> {
+        let hosts = layout.sites.iter().filter_map(|site| self.find(&site.host));
+        let configs = hosts.flat_map(|host| &host.configs);
+        configs
+            .filter(|config| config.all_resources().any(|name| *name == layout.name))
+            .collect()
+    }
+
+    pub(crate) fn domus_on(&self, layout: &ResourceLayout) -> Vec<DomuName> {
+        unique(
+            self.configs_on(layout)
+                .into_iter()
+                .map(|config| config.domu.clone()),
+        )
+    }
+
+    /// The size that guests see of a volume.
+    pub(crate) fn device_size<'a>(
+        &self,
+        sites: impl IntoIterator<Item = &'a Site>,
+        number: u32,
+    ) -> Option<Size> {
+        let size_on = |site: &Site| {
+            let volume = site.volumes.iter().find(|volume| volume.number == number)?;
+            self.find(&site.host)?
+                .device_sizes
+                .get(&volume.minor)
+                .copied()
+        };
+        sites.into_iter().filter_map(size_on).max()
+    }
+
+    /// Each unfinished job once.
+    pub(crate) fn jobs(&self) -> Vec<&DiskJob> {
+        let mut jobs = BTreeMap::new();
+        for job in self.hosts.iter().flat_map(|host| &host.jobs) {
+            jobs.insert((&job.domus, &job.resource, job.id), job);
+        }
+        jobs.into_values().collect()
+    }
+
+    /// Whether a volume of the job exists.
+    pub(crate) fn has_begun(&self, job: &DiskJob) -> bool {
+        let mut volumes = self.hosts.iter().flat_map(|host| &host.volumes);
+        volumes.any(|volume| volume.was_made_by(job.id))
+    }
+
+    /// What any kernel or any file has, and the minors and ports of these jobs.
+    pub(crate) fn used_anywhere(&self, jobs: &[&DiskJob]) -> UsedByDrbd {
+        let mut used = UsedByDrbd::default();
+        for job in jobs {
+            for site in &job.sites {
+                used.add_site(&job.resource, site);
+            }
+        }
+        used.names.clear();
+        for host in &self.hosts {
+            used.names.extend(host.in_kernel.names.clone());
+            used.minors.extend(&host.in_kernel.minors);
+            used.ports.extend(&host.in_kernel.ports);
+            for layout in &host.conf.resources {
+                used.add_resource(layout);
+            }
+        }
+        used
+    }
+
+    pub(crate) fn check_domus_are_at_rest(&self, job: &DiskJob) -> Result<(), Note> {
+        for host in job.hosts().iter().filter_map(|host| self.find(host)) {
+            if let Some(domu) = job.domus.iter().find(|domu| host.busy_domus.contains(domu)) {
+                return Err(busy_domu(domu, &host.host).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn busy_domu(domu: &DomuName, host: &HostName) -> Message {
+    msg!(
+        "A migration or a start of {} has not ended on {}.",
+        domu,
+        host
+    )
+}
+
+pub(super) fn volume_below(volume: &ConfiguredVolume, host: &HostName) -> Result<VolumeName, Note> {
+    VolumeName::of_path(&volume.disk).ok_or_else(|| not_on_lvm(volume, host))
+}
+
+pub(super) fn not_on_lvm(volume: &ConfiguredVolume, host: &HostName) -> Note {
+    msg!("{} on {} is no logical volume.", volume.disk, host).into()
+}

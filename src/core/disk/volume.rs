@@ -1,0 +1,178 @@
+//! LVM's volumes and groups, and how large a volume below DRBD has to be.
+
+use crate::core::size::{MIB, Size};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The words in the name of a volume that is being made, and of one that was left behind.
+const NEW: &str = "-new-";
+const LEFT: &str = "-left-";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VolumeName {
+    pub group: String,
+    pub name: String,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LvmVolume {
+    pub name: VolumeName,
+    pub size: Size,
+    pub tags: Vec<String>,
+    pub is_open: bool,
+    /// It takes its space from a pool, and not from the group.
+    pub is_thin: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct VolumeGroup {
+    pub name: String,
+    pub free: Size,
+    pub extent: Size,
+    /// One of its disks is missing, so LVM refuses to change it.
+    pub is_partial: bool,
+}
+
+impl VolumeName {
+    /// Reads `/dev/GROUP/NAME` or `/dev/mapper/GROUP-NAME`.
+    pub(crate) fn of_path(path: &str) -> Option<VolumeName> {
+        let (folder, file) = path.strip_prefix("/dev/")?.split_once('/')?;
+        if file.contains('/') {
+            return None;
+        }
+        if folder != "mapper" {
+            return Some(VolumeName {
+                group: folder.to_string(),
+                name: file.to_string(),
+            });
+        }
+        // The mapper doubles each dash of the two names.
+        let marked = file.replace("--", "/");
+        let (group, name) = marked.split_once('-')?;
+        Some(VolumeName {
+            group: group.replace('/', "-"),
+            name: name.replace('/', "-"),
+        })
+    }
+
+    pub(crate) fn path(&self) -> String {
+        format!("/dev/{self}")
+    }
+
+    /// Its name until it is complete.
+    pub(crate) fn temporary(&self, job_id: u32) -> VolumeName {
+        self.with_suffix(NEW, job_id)
+    }
+
+    /// Its name when DRBD no longer uses it. So the `lvremove` does no harm on another host.
+    pub(crate) fn left_behind(&self, job_id: u32) -> VolumeName {
+        self.with_suffix(LEFT, job_id)
+    }
+
+    fn with_suffix(&self, word: &str, job_id: u32) -> VolumeName {
+        VolumeName {
+            group: self.group.clone(),
+            name: format!("{}{word}{job_id:08x}", self.name),
+        }
+    }
+
+    /// Whether LVM takes this name and those made of it. They must also fit the mapper's 127 bytes.
+    pub(crate) fn is_valid(&self) -> bool {
+        const RESERVED: [&str; 16] = [
+            "_cdata", "_cmeta", "_corig", "_cpool", "_cvol", "_imeta", "_iorig", "_mimage",
+            "_mlog", "_pmspare", "_rimage", "_rmeta", "_tdata", "_tmeta", "_vdata", "_vorigin",
+        ];
+        let longest = self.left_behind(0).to_string();
+        longest.len() + longest.matches('-').count() <= 120
+            && !["snapshot", "pvmove"]
+                .iter()
+                .any(|word| self.name.starts_with(word))
+            && !RESERVED.iter().any(|word| self.name.contains(word))
+    }
+}
+
+impl fmt::Display for VolumeName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.group, self.name)
+    }
+}
+
+/// The tag of the volumes that a job has made.
+pub(crate) fn tag_of_job(job_id: u32) -> String {
+    format!("xen-drbd-{job_id:08x}")
+}
+
+/// The tag of the volumes that a job has left behind.
+pub(crate) const LEFT_BEHIND_TAG: &str = "xen-drbd-left";
+
+impl LvmVolume {
+    pub(crate) fn was_made_by(&self, job_id: u32) -> bool {
+        self.tags.contains(&tag_of_job(job_id))
+    }
+
+    /// The job that has left it behind, or has not completed it. The name alone could be an
+    /// operator's, and the tag alone stays on a volume that the operator uses again.
+    pub(crate) fn abandoning_job(&self) -> Option<u32> {
+        let id_after = |word| u32::from_str_radix(self.name.name.rsplit_once(word)?.1, 16).ok();
+        let is_left = self.tags.iter().any(|tag| tag == LEFT_BEHIND_TAG);
+        let incomplete = id_after(NEW).filter(|id| self.was_made_by(*id));
+        incomplete.or(id_after(LEFT).filter(|_| is_left))
+    }
+}
+
+impl VolumeGroup {
+    /// The smallest volume that holds so much data, and DRBD's metadata for so many peers.
+    pub(crate) fn size_for(&self, data: Size, peers: usize) -> Size {
+        let mut volume = data.0;
+        loop {
+            let needed = data.0 + metadata_bytes(volume, peers);
+            let needed = needed.next_multiple_of(self.extent.0.max(4096));
+            if needed <= volume {
+                return Size(volume);
+            }
+            volume = needed;
+        }
+    }
+}
+
+/// The superblock and the activity log, and for each peer one bit for every 4 KiB of the volume.
+fn metadata_bytes(volume: u64, peers: usize) -> u64 {
+    36 * 1024 + volume.div_ceil(128 * MIB) * 4096 * peers as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_has_room_for_the_metadata_and_no_more() {
+        let group = VolumeGroup {
+            name: "vg0".into(),
+            free: Size(0),
+            extent: Size(4 * MIB),
+            is_partial: false,
+        };
+        // DRBD 8.4 shows this size on a volume of 64 MiB.
+        assert_eq!(group.size_for(Size(65496 * 1024), 1), Size(64 * MIB));
+        assert_eq!(group.size_for(Size(65500 * 1024), 1), Size(68 * MIB));
+        assert_eq!(group.size_for(Size(1 << 40), 2), Size((1 << 40) + 68 * MIB));
+    }
+
+    #[test]
+    fn both_paths_of_a_volume_are_read() {
+        for path in ["/dev/my-vg/web-disk", "/dev/mapper/my--vg-web--disk"] {
+            assert_eq!(
+                VolumeName::of_path(path).unwrap().to_string(),
+                "my-vg/web-disk"
+            );
+        }
+        for path in [
+            "/dev/sdb1",
+            "/dev/zvol/tank/web",
+            "/dev/mapper/crypt",
+            "none",
+        ] {
+            assert_eq!(VolumeName::of_path(path), None);
+        }
+    }
+}

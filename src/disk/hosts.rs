@@ -1,0 +1,176 @@
+//! Finds the hosts, gives them orders, and keeps the [`Survey`] of them.
+
+use super::serve::{self, DiskAnswer, DiskOrder};
+use crate::core::disk::survey::{HostDisks, MissingHost, Survey};
+use crate::core::exit::{CommandResult, failed};
+use crate::core::message::Message;
+use crate::core::names::{HostName, add_host};
+use crate::host::context::Context;
+use crate::peer::root_login::RootLogin;
+use crate::peer::root_program::{first_step, is_silence, read_report, step_call};
+use crate::system::{Call, CallError, Output};
+use crate::{migration, msg};
+use std::mem;
+
+/// The most hosts that are followed.
+const MAX_HOSTS: usize = 100;
+
+pub(super) struct DiskHosts<'a> {
+    pub context: Context<'a>,
+    pub survey: Survey,
+    /// For each other host that has answered, with the path of its `xen-migrate`.
+    logins: Vec<(HostName, RootLogin<'a>, String)>,
+}
+
+impl<'a> DiskHosts<'a> {
+    /// Inspects this host, those that are `named`, their peers, and so on.
+    pub(super) fn find(
+        context: Context<'a>,
+        named: &[HostName],
+        program: Option<&String>,
+    ) -> CommandResult<Self> {
+        let order = DiskOrder::Inspect { with_domus: true };
+        let here = facts_in(serve::perform(context, &order)).map_err(failed)?;
+        let mut names = vec![here.host.clone()];
+        for name in named.iter().chain(&here.peers) {
+            add_host(&mut names, name);
+        }
+        let mut hosts = DiskHosts {
+            context,
+            survey: Survey::default(),
+            logins: Vec::new(),
+        };
+        hosts.survey.hosts.push(here);
+
+        let mut next = 1;
+        while let Some(name) = names.get(next).filter(|_| next < MAX_HOSTS).cloned() {
+            next += 1;
+            migration::fail_if_cancelled(context)?;
+            match hosts.log_in(&name, program, &order) {
+                Ok(found) => {
+                    for peer in &found.peers {
+                        add_host(&mut names, peer);
+                    }
+                    hosts.survey.hosts.push(found);
+                }
+                Err(missing) => drop(hosts.survey.missing.insert(name, missing)),
+            }
+        }
+        Ok(hosts)
+    }
+
+    fn log_in(
+        &mut self,
+        name: &HostName,
+        program: Option<&String>,
+        order: &DiskOrder,
+    ) -> Result<HostDisks, MissingHost> {
+        let is_up = |why| MissingHost {
+            why,
+            is_silent: false,
+        };
+        let contact = first_step(
+            self.context.system,
+            self.context.console,
+            name,
+            program,
+            order,
+        )
+        .map_err(is_up)?;
+        let found = remote_facts(contact.output)?;
+        if !found.host.same_host(name) {
+            return Err(is_up(msg!("it answers that it is {}", found.host)));
+        }
+        self.logins
+            .push((found.host.clone(), contact.login, contact.program));
+        Ok(found)
+    }
+
+    pub(super) fn us(&self) -> &HostName {
+        &self.survey.hosts[0].host
+    }
+
+    /// `None` for this host, and for one that has never answered.
+    fn call(&self, host: &HostName, order: &DiskOrder) -> Option<Call> {
+        let (_, login, program) = self.logins.iter().find(|(it, ..)| it.same_host(host))?;
+        Some(step_call(login, program, order))
+    }
+
+    /// The error names the host.
+    pub(super) fn order(&self, host: &HostName, order: &DiskOrder) -> Result<DiskAnswer, Message> {
+        self.survey.host(host).map_err(|why| why.what)?;
+        let answer = match self.call(host, order) {
+            Some(call) => read_answer(self.context.system.run(&call)),
+            None => serve::perform(self.context, order),
+        };
+        answer.map_err(|why| msg!("{}: {}", host, why))
+    }
+
+    /// Inspects these hosts again. One that no longer answers is missing from then on.
+    pub(super) fn refresh(&mut self, hosts: &[HostName], with_domus: bool) -> CommandResult<()> {
+        let order = DiskOrder::Inspect { with_domus };
+        let mut others = Vec::new();
+        let mut calls = Vec::new();
+        for host in hosts {
+            if host.same_host(self.us()) {
+                let here = facts_in(serve::perform(self.context, &order));
+                self.replace(
+                    here.map_err(|why| failed(msg!("{}: {}", host, why)))?,
+                    with_domus,
+                );
+            } else if let Some(call) = self.call(host, &order) {
+                others.push(host);
+                calls.push(call);
+            }
+        }
+        for (host, output) in others
+            .into_iter()
+            .zip(self.context.system.run_all(&calls, calls.len().max(1)))
+        {
+            match remote_facts(output) {
+                Ok(facts) => self.replace(facts, with_domus),
+                Err(missing) => {
+                    self.survey.hosts.retain(|it| !it.host.same_host(host));
+                    self.logins.retain(|(it, ..)| !it.same_host(host));
+                    self.survey.missing.insert(host.clone(), missing);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn replace(&mut self, facts: HostDisks, has_domus: bool) {
+        let Some(known) = self
+            .survey
+            .hosts
+            .iter_mut()
+            .find(|it| it.host == facts.host)
+        else {
+            return;
+        };
+        let earlier = mem::replace(known, facts);
+        if !has_domus {
+            known.configs = earlier.configs;
+            known.kept_domus = earlier.kept_domus;
+        }
+    }
+}
+
+fn read_answer(output: Result<Output, CallError>) -> Result<DiskAnswer, Message> {
+    match read_report(output)? {
+        DiskAnswer::Failed(why) => Err(why.to_message()),
+        answer => Ok(answer),
+    }
+}
+
+fn remote_facts(output: Result<Output, CallError>) -> Result<HostDisks, MissingHost> {
+    let is_silent = output.as_ref().is_ok_and(is_silence);
+    facts_in(read_answer(output)).map_err(|why| MissingHost { why, is_silent })
+}
+
+fn facts_in(answer: Result<DiskAnswer, Message>) -> Result<HostDisks, Message> {
+    match answer? {
+        DiskAnswer::Host(facts) => Ok(*facts),
+        _ => Err(DiskAnswer::unexpected()),
+    }
+}

@@ -1,0 +1,274 @@
+//! Reads the [`HostDisks`] of this host. What cannot be read is an error, and never an empty list.
+
+use super::steps::{promotion_mark, query};
+use super::{COMMAND_LOCK, lvm};
+use crate::core::disk::edit::FileText;
+use crate::core::disk::survey::{DRBD_CONF, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
+use crate::core::disk::volume::VolumeName;
+use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
+use crate::core::drbd::layout::ConfLayout;
+use crate::core::drbd::{ConfiguredVolume, Disk, DrbdVersion};
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::size::Size;
+use crate::drbd;
+use crate::drbd::dump_xml::layout::parse_layout;
+use crate::host::act::services::{exists, read};
+use crate::host::context::Context;
+use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
+use crate::host::observe::{cluster_status, hostname};
+use crate::host::store::{
+    dead_hosts, disk_jobs, domu_lock, former_replicas, remembered_fleet, status_file,
+};
+use crate::msg;
+use crate::peer::root_program::program_here;
+use crate::peer::ssh;
+use crate::system::{Call, System};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisks, Message> {
+    let system = context.system;
+    let us = hostname::host(system)?;
+    // This comes first, because it also loads the module.
+    let shown = query(system, "drbdsetup", &["show"])?;
+    let in_kernel = UsedByDrbd::parse(&shown)
+        .ok_or_else(|| msg!("the output of drbdsetup show is not understood"))?;
+    let (drbd, conf) = read_drbd(system, &us)?;
+    let is_in_cluster = cluster_status::our_config(system).is_some();
+    let wants_handlers = is_in_cluster || !drbd.conf.with_our_handler.is_empty();
+    let mut host = HostDisks {
+        peers: Vec::new(),
+        dead_hosts: dead_hosts::read(system)
+            .into_iter()
+            .map(|it| it.host)
+            .collect(),
+        former_replicas: former_replicas::read(system),
+        has_migration_key: ssh::has_key(system, &us),
+        is_in_cluster,
+        handler_program: wants_handlers
+            .then(|| format!("{}xen-drbd", program_here().trim_end_matches("xen-migrate"))),
+        version: drbd
+            .major_version
+            .filter(|version| is_supported(system, *version)),
+        conf,
+        configured: drbd.conf.resources,
+        replicas: drbd.replicas,
+        device_sizes: device_sizes(system, &in_kernel.minors),
+        in_kernel,
+        never_written: Vec::new(),
+        with_unused_metadata: Vec::new(),
+        left_promoted: Vec::new(),
+        groups: lvm::groups(system)?,
+        volumes: lvm::volumes(system)?,
+        files: BTreeMap::new(),
+        symlinks: Vec::new(),
+        configs: Vec::new(),
+        paths_in_use: Vec::new(),
+        kept_domus: Vec::new(),
+        busy_domus: Vec::new(),
+        jobs: disk_jobs::read_all(system),
+        running_command: system
+            .lock_holder(COMMAND_LOCK)
+            .map(|holder| holder.purpose),
+        host: us,
+    };
+    host.peers = known_hosts(system, &host);
+    add_files(system, &mut host)?;
+    add_metadata(system, &mut host);
+    // A tiebreaker need not have Xen.
+    if with_domus && host.configured.iter().any(|it| !it.has_no_disk_at_all()) {
+        add_domus(context, &mut host)?;
+    }
+    let of_jobs = host.jobs.iter().flat_map(|job| &job.domus);
+    let domus = host
+        .configs
+        .iter()
+        .map(|config| &config.domu)
+        .chain(of_jobs);
+    host.busy_domus = busy_domus(system, &host.host, domus)?;
+    Ok(host)
+}
+
+pub(super) fn read_drbd(
+    system: &dyn System,
+    us: &HostName,
+) -> Result<(DrbdState, ConfLayout), Message> {
+    let dump = system.run(&drbd::argv::dump_xml())?;
+    let drbd = parse_drbd_conf(system, us, Ok(dump.clone())).with_current_replicas(system);
+    if !drbd.read_errors.is_empty() {
+        return Err(Message::plain(drbd.read_errors.join("; ")));
+    }
+    // The one failure that is no error is that of a drbd.conf without resources.
+    if !dump.is_success() {
+        return Ok((drbd, ConfLayout::default()));
+    }
+    Ok((drbd, parse_layout(&dump.stdout).map_err(Message::plain)?))
+}
+
+fn is_supported(system: &dyn System, version: DrbdVersion) -> bool {
+    match version {
+        DrbdVersion::V83 => false,
+        DrbdVersion::V84 => true,
+        DrbdVersion::V9 => drbd::minors_in_84_mode(system).is_empty(),
+    }
+}
+
+fn device_sizes(system: &dyn System, minors: &BTreeSet<u32>) -> BTreeMap<u32, Size> {
+    let with_size = |minor: &u32| Some((*minor, device_size(system, &minor.to_string())?));
+    minors.iter().filter_map(with_size).collect()
+}
+
+pub(super) fn device_size(system: &dyn System, minor: &str) -> Option<Size> {
+    let text = system
+        .read(Path::new(&format!("/sys/class/block/drbd{minor}/size")))
+        .ok()?;
+    let sectors: u64 = String::from_utf8_lossy(&text).trim().parse().ok()?;
+    (sectors > 0).then_some(Size(sectors * 512))
+}
+
+fn known_hosts(system: &dyn System, host: &HostDisks) -> Vec<HostName> {
+    let mut hosts = Vec::from_iter(host.own_layouts().flat_map(|layout| layout.hosts()));
+    hosts.extend(host.jobs.iter().flat_map(|job| job.hosts()));
+    hosts.extend(remembered_fleet::read(system).other_hosts(&host.host));
+    hosts.extend(host.former_replicas.iter().map(|it| it.host.clone()));
+    hosts.extend(
+        cluster_status::our_config(system)
+            .iter()
+            .flat_map(|it| it.names()),
+    );
+    unique(hosts)
+}
+
+fn add_files(system: &dyn System, host: &mut HostDisks) -> Result<(), Message> {
+    let mut paths = BTreeSet::from([DRBD_CONF.to_string(), migrate_tab::PATH.to_string()]);
+    paths.extend(host.conf.resources.iter().map(|layout| layout.file.clone()));
+    for name in system.list(Path::new(RESOURCE_FOLDER)).unwrap_or_default() {
+        if name.ends_with(".res") {
+            paths.insert(format!("{RESOURCE_FOLDER}/{name}"));
+        }
+    }
+    for path in paths.into_iter().filter(|path| path.starts_with('/')) {
+        if let Some(bytes) = read(system, &path)? {
+            if system.resolve(Path::new(&path))? != path {
+                host.symlinks.push(path.clone());
+            }
+            host.files.insert(path, FileText::of_bytes(&bytes));
+        }
+    }
+    Ok(())
+}
+
+fn add_metadata(system: &dyn System, host: &mut HostDisks) {
+    for configured in host.configured.clone() {
+        let resource = configured.resource;
+        let in_kernel = host
+            .replica(&resource)
+            .map_or(Vec::new(), |it| it.volumes.clone());
+        let is_unused = |volume: &&ConfiguredVolume| {
+            in_kernel
+                .iter()
+                .all(|it| it.number != volume.number || it.disk.is_lost())
+                && VolumeName::of_path(&volume.disk)
+                    .is_some_and(|name| host.volume(&name).is_some())
+        };
+        let mut unused = configured.volumes.iter().filter(is_unused);
+        if unused.any(|volume| may_have_metadata(system, host.version, volume)) {
+            host.with_unused_metadata.push(resource.clone());
+        }
+        if host.jobs.iter().all(|job| job.resource != resource) {
+            continue;
+        }
+        if in_kernel.iter().any(|it| it.disk == Disk::Inconsistent)
+            && was_never_written(system, &resource)
+        {
+            host.never_written.push(resource.clone());
+        }
+        if exists(system, &promotion_mark(&resource)) {
+            host.left_promoted.push(resource);
+        }
+    }
+}
+
+pub(super) fn metadata_format(version: Option<DrbdVersion>) -> &'static str {
+    match version {
+        Some(DrbdVersion::V9) => "v09",
+        _ => "v08",
+    }
+}
+
+fn may_have_metadata(
+    system: &dyn System,
+    version: Option<DrbdVersion>,
+    volume: &ConfiguredVolume,
+) -> bool {
+    let minor = volume.minor.to_string();
+    let words = [
+        "--verbose",
+        &minor,
+        metadata_format(version),
+        &volume.disk,
+        "internal",
+        "dstate",
+    ];
+    let output = system.run(&Call::new("drbdmeta", words));
+    // It says both of a volume that was extended just before a crash.
+    !output.is_ok_and(|it| {
+        it.stderr.contains("No valid meta data found")
+            && !it.stderr.contains("seems to still be valid")
+    })
+}
+
+pub(super) fn was_never_written(system: &dyn System, resource: &ResourceName) -> bool {
+    let shown = query(system, "drbdadm", &["get-gi", resource.as_str()]).unwrap_or_default();
+    let current = shown.split(':').next().unwrap_or_default();
+    u64::from_str_radix(current, 16).is_ok_and(|uuid| uuid & !ROLE_BIT == JUST_CREATED)
+}
+
+fn add_domus(context: Context<'_>, host: &mut HostDisks) -> Result<(), Message> {
+    let system = context.system;
+    let state = host_state(system, context.toolstack)?;
+    host.configs = state.all_configs(system).to_vec();
+    host.kept_domus
+        .extend(state.table.entries.iter().map(|it| it.domu.clone()));
+    host.kept_domus.extend(
+        state
+            .status_file
+            .state_entries
+            .iter()
+            .map(|it| it.domu.clone()),
+    );
+    host.kept_domus
+        .extend(state.takeovers_in_force(system).keys().cloned());
+    for disk in state
+        .domains_with_disks(system)
+        .flat_map(|(_, disks)| disks)
+    {
+        if disk.target.starts_with('/') {
+            host.paths_in_use.push(disk.target.clone());
+            host.paths_in_use
+                .extend(system.resolve(Path::new(&disk.target)));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn busy_domus<'a>(
+    system: &dyn System,
+    us: &HostName,
+    domus: impl IntoIterator<Item = &'a DomuName>,
+) -> Result<Vec<DomuName>, Message> {
+    let state_file = status_file::read(system, us)?;
+    let is_busy = |domu: &&DomuName| {
+        let locks = [
+            domu_lock::lock_name(domu),
+            domu_lock::receive_lock_name(domu),
+        ];
+        locks.iter().any(|lock| system.lock_holder(lock).is_some())
+            || state_file
+                .state_entry(domu)
+                .is_some_and(|it| it.state.is_in_flight())
+    };
+    Ok(domus.into_iter().filter(is_busy).cloned().collect())
+}

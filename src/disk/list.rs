@@ -1,0 +1,103 @@
+//! `xen-migrate disk` without a further verb.
+
+use super::hosts::DiskHosts;
+use super::output::print_left_volumes;
+use crate::cli::disk::DiskArgs;
+use crate::core::advice::Advice;
+use crate::core::disk::listing::{DiskListing, ListedDisk, volumes_in_reserve};
+use crate::core::drbd::Disk;
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::names::join;
+use crate::core::table_cell::{Color, TableCell};
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+
+pub(super) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
+    let survey = DiskHosts::find(context, &[], args.program.as_ref())?.survey;
+    let listing = DiskListing::of(&survey);
+    if args.json {
+        let text = serde_json::to_string_pretty(&listing).map_err(failed)?;
+        context.console.say(To::Machine, &text);
+    } else {
+        print(context, &listing);
+        for host in &survey.hosts {
+            for volume in volumes_in_reserve(host) {
+                context.out(msg!("{} on {} has the data from before the move. If no newer copy is left, restore it with disk add --image.", volume.path(), host.host));
+            }
+        }
+    }
+    Ok(if listing.unreachable.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Unreachable
+    })
+}
+
+fn print(context: Context<'_>, listing: &DiskListing) {
+    let (console, colors) = (context.console, context.console.has_colors());
+    let titles = [
+        msg!("DISK"),
+        msg!("DOMU"),
+        msg!("SIZE"),
+        msg!("HOSTS"),
+        msg!("STATE"),
+    ];
+    let mut rows = vec![titles.map(TableCell::plain).to_vec()];
+    for disk in &listing.disks {
+        rows.push(vec![
+            TableCell::plain(&disk.name),
+            TableCell::or_dash((!disk.domus.is_empty()).then(|| join(&disk.domus, ","))),
+            TableCell::or_dash(disk.bytes),
+            TableCell::plain(join(disk.replicas.iter().map(|it| &it.host), ",")),
+            state(disk),
+        ]);
+    }
+    console.print_table(&rows, colors, true);
+
+    let mut rows = vec![
+        [msg!("HOST"), msg!("GROUP"), msg!("FREE")]
+            .map(TableCell::plain)
+            .to_vec(),
+    ];
+    for group in &listing.volume_groups {
+        rows.push(vec![
+            TableCell::plain(&group.host),
+            TableCell::plain(&group.name),
+            TableCell::plain(group.free_bytes),
+        ]);
+    }
+    console.say(To::Out, "");
+    console.print_table(&rows, colors, false);
+
+    if !listing.left_behind.is_empty() || !listing.unfinished.is_empty() {
+        console.say(To::Out, "");
+    }
+    print_left_volumes(context, &listing.left_behind);
+    for command in &listing.unfinished {
+        let again = Advice::If(msg!("it was interrupted"), command.clone());
+        context.out(msg!("A command is not finished.\n  {}", again.to_message()));
+    }
+    for (host, why) in &listing.unreachable {
+        context.err(msg!("{}: {}", host, why));
+    }
+}
+
+fn state(disk: &ListedDisk) -> TableCell {
+    if let Some(percent) = disk.resync_percent {
+        return TableCell {
+            percent: Some(percent.into()),
+            ..Color::Yellow.cell(msg!("resync"))
+        };
+    }
+    for replica in &disk.replicas {
+        if let Some(state) = replica.disk.as_ref().filter(|it| **it != Disk::UpToDate) {
+            return Color::Red.cell(msg!("{} on {}", state, replica.host));
+        }
+    }
+    match &disk.replicas[..] {
+        [] => TableCell::plain("-"),
+        replicas if replicas.iter().all(|it| it.connected) => Color::Green.cell(msg!("ok")),
+        _ => Color::Yellow.cell(msg!("not connected")),
+    }
+}

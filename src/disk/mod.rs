@@ -1,0 +1,107 @@
+//! `xen-migrate disk`: lists, adds, grows, moves and rebuilds the disks of domUs.
+//! [`crate::core::disk`] decides.
+//!
+//! The host on which it is typed drives the work ([`hosts`], [`work`]). Each host, this one too,
+//! answers its orders ([`serve`]) by what it sees ([`inspect`]) and does ([`steps`]).
+
+mod hosts;
+mod image;
+mod inspect;
+mod list;
+mod lvm;
+mod output;
+mod progress;
+mod request;
+mod serve;
+mod steps;
+mod work;
+
+use crate::cli::disk::{DiskArgs, DiskVerb};
+use crate::core::disk::plan::{self, DiskPlan};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::ToMessage;
+use crate::core::names::HostName;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::msg;
+use crate::system::LockError;
+use hosts::DiskHosts;
+
+/// A command holds this from before its survey to its end. So of two that run at once, at least one
+/// sees the other.
+const COMMAND_LOCK: &str = "disk";
+
+pub(crate) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
+    match &args.verb {
+        _ if args.step => serve::serve(context),
+        None => list::run(context, args),
+        Some(_) if args.json => Err(Failure::new(
+            Exit::Usage,
+            msg!("--json is only for the list of disks."),
+        )),
+        Some(verb) => change(context, args, verb),
+    }
+}
+
+fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResult {
+    let us = hostname::host(context.system)?;
+    let named_hosts = request::named_hosts(verb)?;
+    let _lock = match context
+        .system
+        .lock(COMMAND_LOCK, &request::command_line(verb, &us))
+    {
+        Err(LockError::Held(holder)) => return Err(unchanged(other_command(&us, &holder.purpose))),
+        lock => lock.map_err(failed)?,
+    };
+    let mut hosts = DiskHosts::find(context, &named_hosts, args.program.as_ref())?;
+    let plan = checked_plan(&hosts, verb).map_err(unchanged)?;
+
+    output::print_plan(context, &plan, &hosts.survey);
+    let consent = request::consent(verb);
+    if plan.jobs.is_empty() && !plan.skipped.is_empty() {
+        return Err(Failure::new(Exit::Refused, msg!("No changes made.")));
+    } else if plan.jobs.is_empty() {
+        context.out(msg!("Nothing to do: that is so already."));
+    } else if consent.dry_run {
+        context.out(msg!("Dry run: no changes made."));
+    } else {
+        if !consent.yes {
+            context.confirm(&msg!("Go ahead? [y/N]"))?;
+        }
+        work::carry_out(&mut hosts, &plan)?;
+    }
+    Ok(if plan.skipped.is_empty() {
+        Exit::Done
+    } else {
+        Exit::PartlyFailed
+    })
+}
+
+fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPlan> {
+    for host in &hosts.survey.hosts[1..] {
+        if let Some(command) = &host.running_command {
+            return Err(other_command(&host.host, command));
+        }
+    }
+    let request = request::read(verb, hosts)?;
+    let run = hosts.context.system.random_below(1 << 32) as u32;
+    let plan = plan::plan(&request, &hosts.survey, run)?;
+    work::probe_addresses(hosts, &plan)?;
+    Ok(plan)
+}
+
+fn other_command(host: &HostName, command: &str) -> Failure {
+    refused(msg!(
+        "One disk command runs at a time, and {} is running this: {}",
+        host,
+        command
+    ))
+}
+
+fn refused(why: impl ToMessage) -> Failure {
+    Failure::new(Exit::Refused, why)
+}
+
+fn unchanged(failure: Failure) -> Failure {
+    Failure::new(failure.exit, msg!("{}\nNo changes made.", failure.text()))
+}

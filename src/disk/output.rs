@@ -1,0 +1,259 @@
+//! Prints the plan of a command, and what has come of it.
+
+use super::steps::COPIES_FOLDER;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
+use crate::core::disk::listing::{LeftVolume, left_volumes};
+use crate::core::disk::plan::{DiskPlan, PlannedJob};
+use crate::core::disk::relocate::disks_left_to_move;
+use crate::core::disk::survey::Survey;
+use crate::core::message::{Message, ToMessage};
+use crate::core::names::{join, unique};
+use crate::host::context::Context;
+use crate::msg;
+use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
+
+pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey) {
+    for planned in &plan.jobs {
+        let job = &planned.job;
+        context.out(headline(job, survey));
+        if planned.is_resumed {
+            context.out(msg!("  This goes on where it was interrupted."));
+        }
+        for replaced in &planned.replaced {
+            context.out(msg!(
+                "  This gives up what is left of: {}",
+                replaced.command
+            ));
+        }
+        print_volumes(context, planned);
+        print_files(context, planned);
+        if matches!(job.work, DiskWork::Move(_))
+            && job.staying_sites().filter(|it| it.has_disks()).count() == 1
+        {
+            context.out(msg!(
+                "  Until the resync has ended, {} has only one good copy.",
+                job.resource
+            ));
+        }
+    }
+    let mut changes = plan.jobs.iter().flat_map(|it| &it.file_changes);
+    if changes.any(|(_, change)| !change.before.0.is_empty()) {
+        context.out(msg!(
+            "A copy of each changed file stays in {}/.",
+            COPIES_FOLDER
+        ));
+    }
+    for (resource, why) in &plan.skipped {
+        let what = msg!("{} is left out: {}", resource, why.what);
+        context
+            .console
+            .print_with_advice(To::Err, &what, &why.advice, ADVICE_INDENT);
+    }
+}
+
+fn headline(job: &DiskJob, survey: &Survey) -> Message {
+    let resource = &job.resource;
+    match &job.work {
+        DiskWork::Add(disk) => match &disk.image {
+            Some(image) => msg!(
+                "Add {} with {}, from {} on {}:",
+                resource,
+                disk.size,
+                image.path,
+                job.sites[0].host
+            ),
+            None => msg!("Add {} with {}, filled with zeros:", resource, disk.size),
+        },
+        DiskWork::Grow(size) => msg!("Grow {} to {}:", resource, size),
+        DiskWork::Move(Relocation {
+            from,
+            is_cleanup: true,
+            ..
+        }) => {
+            msg!(
+                "Take the old copy of {} on {} out of DRBD:",
+                resource,
+                from.host
+            )
+        }
+        DiskWork::Move(Relocation { from, to, .. }) if survey.find(&from.host).is_none() => {
+            msg!(
+                "Replace the replica of {} on {}, which does not answer, by one on {}:",
+                resource,
+                from.host,
+                to
+            )
+        }
+        DiskWork::Move(Relocation { from, to, .. }) => msg!(
+            "Move the replica of {} from {} to {}:",
+            resource,
+            from.host,
+            to
+        ),
+        DiskWork::Rebuild(host) => msg!("Rebuild the replica of {} on {}:", resource, host),
+    }
+}
+
+fn print_volumes(context: Context<'_>, planned: &PlannedJob) {
+    for (host, step) in &planned.volume_tasks {
+        context.out(match step {
+            DiskStep::CreateVolume(name, size) => {
+                msg!("  {}: create the volume {} with {}", host, name, size)
+            }
+            DiskStep::ExtendVolume(name, size) => {
+                msg!("  {}: extend the volume {} to {}", host, name, size)
+            }
+            DiskStep::LeaveBehind(name) => {
+                msg!("  {}: keep the old {} under another name", host, name)
+            }
+            _ => continue,
+        });
+    }
+}
+
+/// A change that is the same on several hosts is shown once.
+fn print_files(context: Context<'_>, planned: &PlannedJob) {
+    let changes = planned.file_changes.iter();
+    let shown = Vec::from_iter(changes.map(|(host, it)| (host, (&it.path, it.difference()))));
+    for change @ (path, lines) in unique(shown.iter().map(|(_, change)| change)) {
+        let hosts = shown
+            .iter()
+            .filter(|(_, other)| other == change)
+            .map(|(host, _)| host);
+        context.out(msg!("  {}: {}", join(hosts, ", "), path));
+        for line in lines {
+            context.console.say(To::Out, &format!("    {line}"));
+        }
+    }
+}
+
+pub(super) fn history_details(job: &DiskJob) -> String {
+    match &job.work {
+        DiskWork::Add(disk) => format!("DRBD {}, {}", job.resource, disk.size),
+        DiskWork::Grow(size) => format!("DRBD {}, {size}", job.resource),
+        DiskWork::Move(_) | DiskWork::Rebuild(_) => format!("DRBD {}", job.resource),
+    }
+}
+
+pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey) {
+    let resource = &job.resource;
+    if let DiskWork::Grow(size) = job.work {
+        return context.out(msg!(
+            "{} now has {}. In the guest, grow the partition and the file system.",
+            resource,
+            size
+        ));
+    }
+    let mut good = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
+    good.retain(|host| host.replica(resource).is_some_and(|it| it.is_up_to_date()));
+    context.out(msg!(
+        "{} is UpToDate on {}.",
+        resource,
+        join(good.iter().map(|it| &it.host), ", ")
+    ));
+    if let DiskWork::Add(_) = job.work {
+        context.out(msg!(
+            "Put this into the domU's config, in /etc/xen/drbd-auto/ at its home:"
+        ));
+        context
+            .console
+            .say(To::Out, &format!("  disk = [ \"drbd:{resource},xvda,w\" ]"));
+        let commands = format!("xen-migrate start DOMU && {}", OwnCommand::InitWrite);
+        context.out(Advice::Then(commands).to_message());
+    }
+}
+
+/// Prints what the operator still has to do.
+pub(super) fn print_what_is_left(context: Context<'_>, plan: &DiskPlan, survey: &Survey) {
+    let mut notes = Vec::new();
+    for PlannedJob { job, .. } in &plan.jobs {
+        if let DiskWork::Move(relocation) = &job.work {
+            notes.extend(notes_after_move(job, relocation, survey));
+        }
+        notes
+            .extend(missing_setup(job, survey).map(|it| Advice::Then(it.to_string()).to_message()));
+    }
+    let mut left = Vec::from_iter(survey.hosts.iter().flat_map(left_volumes));
+    left.retain(|volume| plan.jobs.iter().any(|it| volume.job_id == Some(it.job.id)));
+    print_left_volumes(context, &left);
+    for note in unique(notes) {
+        context.out(note);
+    }
+    // The new standby may lack a kernel, a bridge or memory.
+    if plan.jobs.iter().any(|it| it.job.leaving_site().is_some()) {
+        context.out(Advice::Then(OwnCommand::StatusOfFleet.to_string()).to_message());
+    }
+    if !plan.skipped.is_empty() {
+        let names = join(plan.skipped.iter().map(|(name, _)| name), ", ");
+        context.err(msg!(
+            "These were left out, for the reasons above: {}",
+            names
+        ));
+    }
+}
+
+fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<Message> {
+    let (from, to) = (&relocation.from.host, &relocation.to);
+    let mut notes = Vec::new();
+    for domu in &job.domus {
+        let staying = job
+            .staying_sites()
+            .filter_map(|site| survey.find(&site.host));
+        let left = unique(staying.flat_map(|host| disks_left_to_move(domu, to, host)));
+        if !left.is_empty() {
+            notes.push(msg!(
+                "{} can run on neither {} nor {} until these have moved too: {}",
+                domu,
+                from,
+                to,
+                join(left, ", ")
+            ));
+        } else if survey
+            .find(from)
+            .is_some_and(|host| host.kept_domus.contains(domu))
+        {
+            notes.push(msg!("{} belongs on {}. Give it another home.", domu, from));
+        } else if let Some(host) = survey.find(from) {
+            let configs = host.configs.iter().filter(|config| config.domu == *domu);
+            for path in configs
+                .flat_map(|it| it.files())
+                .filter(|path| path.starts_with("/etc/"))
+            {
+                notes.push(msg!(
+                    "{} can no longer run on {}. Remove {} there.",
+                    domu,
+                    from,
+                    path
+                ));
+            }
+        }
+    }
+    if survey.find(from).is_none() {
+        notes.push(Advice::If(msg!("{} is up again", from), job.command.clone()).to_message());
+    }
+    notes
+}
+
+fn missing_setup(job: &DiskJob, survey: &Survey) -> Option<OwnCommand<'static>> {
+    let new = Vec::from_iter(job.new_sites().filter_map(|site| survey.find(&site.host)));
+    if survey.hosts.iter().any(|it| it.is_in_cluster) && new.iter().any(|it| !it.is_in_cluster) {
+        return Some(OwnCommand::SetupCluster);
+    }
+    new.iter()
+        .any(|it| !it.has_migration_key)
+        .then_some(OwnCommand::SetupAll)
+}
+
+pub(super) fn print_left_volumes(context: Context<'_>, volumes: &[LeftVolume]) {
+    for left in volumes {
+        let size = left.bytes.map_or("?".to_string(), |size| size.to_string());
+        let what = msg!("Left behind on {}: {} ({})", left.host, left.volume, size);
+        let advice = Advice::If(msg!("you no longer need it"), left.command.clone()).on(&left.host);
+        context
+            .console
+            .print_with_advice(To::Out, &what, &[advice], ADVICE_INDENT);
+    }
+}

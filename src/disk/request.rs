@@ -1,0 +1,185 @@
+//! Reads the command line into a [`DiskRequest`].
+
+use super::hosts::DiskHosts;
+use super::refused;
+use super::serve::{DiskAnswer, DiskOrder};
+use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb};
+use crate::core::disk::add::copied_image;
+use crate::core::disk::choose::Choices;
+use crate::core::disk::job::{AddedDisk, DiskImage};
+use crate::core::disk::request::{DiskRequest, DiskWish};
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::names::{HostName, has_host, join};
+use crate::core::similar::did_you_mean;
+use crate::core::size::{MIB, Size};
+use crate::msg;
+use crate::system::quoted;
+
+pub(super) fn consent(verb: &DiskVerb) -> DiskConsent {
+    match verb {
+        DiskVerb::Add(DiskAddArgs { consent, .. })
+        | DiskVerb::Grow { consent, .. }
+        | DiskVerb::Move { consent, .. }
+        | DiskVerb::Rebuild { consent, .. } => *consent,
+    }
+}
+
+pub(super) fn named_hosts(verb: &DiskVerb) -> CommandResult<Vec<HostName>> {
+    let wrong = |why| Err(Failure::new(Exit::Usage, why));
+    let hosts = match verb {
+        DiskVerb::Add(add) if matches!(add.on.len(), 2 | 3) => add.on.clone(),
+        DiskVerb::Add(_) => {
+            return wrong(msg!(
+                "--on needs two or three hosts, with commas between them."
+            ));
+        }
+        DiskVerb::Grow { .. } => Vec::new(),
+        DiskVerb::Move { from, to, .. } => vec![from.clone(), to.clone()],
+        DiskVerb::Rebuild { on, .. } => vec![on.clone()],
+    };
+    for (position, host) in hosts.iter().enumerate() {
+        if has_host(&hosts[..position], host) {
+            return wrong(msg!("host {} is listed twice", host));
+        }
+        if host.is_address() {
+            return wrong(msg!(
+                "{} is an address, and drbd.conf needs the host's name.",
+                host
+            ));
+        }
+    }
+    Ok(hosts)
+}
+
+/// The command as it can be typed again on any host.
+pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
+    let word_of = |which: &DiskArgument| {
+        which
+            .0
+            .as_ref()
+            .map_or("ALL".to_string(), ToString::to_string)
+    };
+    let words = match verb {
+        DiskVerb::Add(add) => {
+            let mut words = format!("add {}", add.name);
+            words.extend(add.size.map(|size| format!(" --size {}", size.exactly())));
+            words += &format!(" --on {}", join(with_image_first(add, us), ","));
+            words.extend(
+                add.image
+                    .iter()
+                    .map(|path| format!(" --image {}", quoted(path))),
+            );
+            words
+        }
+        DiskVerb::Grow { name, size, .. } => format!("grow {name} --size {}", size.exactly()),
+        DiskVerb::Move {
+            which, from, to, ..
+        } => format!("move {} --from {from} --to {to}", word_of(which)),
+        DiskVerb::Rebuild { which, on, .. } => format!("rebuild {} --on {on}", word_of(which)),
+    };
+    format!("xen-migrate disk {words}{}", choices(verb).options())
+}
+
+fn with_image_first(add: &DiskAddArgs, us: &HostName) -> Vec<HostName> {
+    let mut hosts = add.on.clone();
+    if add.image.is_some() {
+        hosts.sort_by_key(|host| !host.same_host(us));
+    }
+    hosts
+}
+
+fn choices(verb: &DiskVerb) -> Choices {
+    match verb {
+        DiskVerb::Add(DiskAddArgs { place, .. }) | DiskVerb::Move { place, .. } => Choices {
+            groups: place.vg.clone(),
+            addresses: place.address.clone(),
+        },
+        DiskVerb::Grow { .. } | DiskVerb::Rebuild { .. } => Choices::default(),
+    }
+}
+
+pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<DiskRequest> {
+    check_named_hosts(verb, hosts)?;
+    let (resource, wish) = match verb.clone() {
+        DiskVerb::Add(add) => (Some(add.name.clone()), wish_to_add(&add, hosts)?),
+        DiskVerb::Grow { name, size, .. } => (Some(name), DiskWish::Grow(size)),
+        DiskVerb::Move {
+            which, from, to, ..
+        } => (which.0, DiskWish::Move { from, to }),
+        DiskVerb::Rebuild { which, on, .. } => (which.0, DiskWish::Rebuild(on)),
+    };
+    Ok(DiskRequest {
+        resource,
+        wish,
+        choices: choices(verb),
+        command: command_line(verb, hosts.us()),
+    })
+}
+
+/// All must answer, but for a known host that a replica is to leave.
+fn check_named_hosts(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<()> {
+    let survey = &hosts.survey;
+    let known = Vec::from_iter(survey.hosts.iter().flat_map(|it| it.peers.clone()));
+    for host in named_hosts(verb)? {
+        let Err(mut why) = survey.host(&host) else {
+            continue;
+        };
+        if !has_host(&known, &host) {
+            why.advice.extend(did_you_mean(host.as_str(), &known));
+        } else if matches!(verb, DiskVerb::Move { from, .. } if *from == host) {
+            continue;
+        }
+        return Err(Failure::of_note(Exit::Unreachable, why));
+    }
+    Ok(())
+}
+
+fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWish> {
+    // An unfinished job has chosen the host of the image already.
+    let jobs = hosts.survey.jobs();
+    let begun = jobs.iter().find(|job| job.resource == add.name);
+    let on = with_image_first(add, begun.map_or(hosts.us(), |job| &job.sites[0].host));
+    let mut disk = AddedDisk {
+        size: add.size.unwrap_or(Size(MIB)),
+        image: None,
+    };
+    if let Some(path) = &add.image {
+        let size = match begun.and_then(|job| copied_image(job, &hosts.survey)) {
+            Some(image) if image.path == *path => image.size,
+            _ => image_size(path, &on[0], hosts)?,
+        };
+        if add.size.is_some_and(|wanted| wanted < size) {
+            return Err(refused(msg!(
+                "{} needs a --size of at least {}.",
+                path,
+                size.exactly()
+            )));
+        }
+        disk.size = disk.size.max(size);
+        disk.image = Some(DiskImage {
+            path: path.clone(),
+            size,
+        });
+    }
+    Ok(DiskWish::Add { hosts: on, disk })
+}
+
+fn image_size(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandResult<Size> {
+    let answer = hosts.order(host, &DiskOrder::ExamineImage(path.to_string()));
+    let DiskAnswer::Image {
+        size,
+        resolved_path,
+    } = answer.map_err(refused)?
+    else {
+        return Err(refused(DiskAnswer::unexpected()));
+    };
+    // On a shared resource, another host can use it too.
+    for user in &hosts.survey.hosts {
+        let is_the_image =
+            |used: &String| used == path || (user.host.same_host(host) && *used == resolved_path);
+        if user.paths_in_use.iter().any(is_the_image) {
+            return Err(refused(msg!("A domU on {} is using {}.", user.host, path)));
+        }
+    }
+    Ok(size)
+}

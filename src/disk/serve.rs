@@ -1,0 +1,187 @@
+//! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
+//! root's own ssh.
+
+use super::{image, inspect, steps};
+use crate::core::disk::checks::check_no_job_clashes;
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::survey::HostDisks;
+use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::message::{Message, ToMessage};
+use crate::core::size::Size;
+use crate::core::stored_note::StoredMessage;
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::disk_jobs;
+use crate::peer::root_program::{RootStep, is_silence};
+use crate::system::{Call, System, To};
+use crate::{msg, standby};
+use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+const MAX_ORDER_BYTES: usize = 32 << 20;
+
+/// A step keeps this if its command is killed. So the next command sees what it has done.
+const STEP_LOCK: &str = "disk-step";
+const STEP_LOCK_WAIT: Duration = Duration::from_secs(120);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum DiskOrder {
+    Inspect {
+        with_domus: bool,
+    },
+    ExamineImage(String),
+    /// Check that this host has the address, and reaches the others from it.
+    Probe {
+        own: IpAddr,
+        others: Vec<SocketAddr>,
+    },
+    Save(Vec<DiskJob>),
+    /// Take back a `Save`, before anything was done.
+    Forget(Vec<DiskJob>),
+    Steps(Box<DiskJob>, Vec<DiskStep>),
+    /// A new standby needs the configs of its domUs.
+    SendLists,
+    Finish {
+        job: Box<DiskJob>,
+        has_old_host_left: bool,
+    },
+}
+
+impl RootStep for DiskOrder {
+    const ARGUMENTS: &str = "disk --step";
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum DiskAnswer {
+    Done,
+    Host(Box<HostDisks>),
+    Image { size: Size, resolved_path: String },
+    Failed(StoredMessage),
+}
+
+impl DiskAnswer {
+    pub(super) fn unexpected() -> Message {
+        msg!("its answer does not fit the question")
+    }
+}
+
+pub(super) fn serve(context: Context<'_>) -> CommandResult {
+    let input = context.system.read_input(MAX_ORDER_BYTES).map_err(failed)?;
+    let order = serde_json::from_slice(&input).map_err(failed)?;
+    let answer =
+        perform(context, &order).unwrap_or_else(|why| DiskAnswer::Failed(StoredMessage::of(&why)));
+    context.console.say(
+        To::Machine,
+        &serde_json::to_string(&answer).map_err(failed)?,
+    );
+    Ok(Exit::Done)
+}
+
+pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAnswer, Message> {
+    let system = context.system;
+    match order {
+        DiskOrder::Inspect { with_domus } => {
+            return Ok(DiskAnswer::Host(Box::new(inspect::inspect(
+                context,
+                *with_domus,
+            )?)));
+        }
+        DiskOrder::ExamineImage(path) => {
+            return Ok(DiskAnswer::Image {
+                size: image::usable_size(system, path)?,
+                resolved_path: system.resolve(Path::new(path)).unwrap_or(path.clone()),
+            });
+        }
+        DiskOrder::Probe { own, others } => probe(system, *own, others)?,
+        DiskOrder::Save(jobs) => save(system, jobs)?,
+        DiskOrder::Forget(jobs) => {
+            for job in jobs.iter().filter(|job| is_saved(system, job)) {
+                disk_jobs::remove(system, &job.name())?;
+            }
+        }
+        DiskOrder::Steps(job, steps) => {
+            let _lock = brief_lock(system, STEP_LOCK, &job.command, STEP_LOCK_WAIT)?;
+            if !is_saved(system, job) {
+                return Err(msg!(
+                    "another command has taken over the work on {}",
+                    job.resource
+                ));
+            }
+            for step in steps {
+                steps::perform(system, job, step)?;
+            }
+        }
+        DiskOrder::SendLists => standby::send::sync_after_command(context),
+        DiskOrder::Finish {
+            job,
+            has_old_host_left,
+        } => finish(context, job, *has_old_host_left)?,
+    }
+    Ok(DiskAnswer::Done)
+}
+
+fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
+    disk_jobs::read(system, &job.name()).as_ref() == Some(job)
+}
+
+fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
+    let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
+    let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
+    for job in jobs {
+        check_no_job_clashes(job, &us, &others).map_err(|why| why.to_message())?;
+        disk_jobs::save(system, &job.name(), job)?;
+    }
+    Ok(())
+}
+
+fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Result<(), Message> {
+    let system = context.system;
+    let own_site = job.site(&hostname::host(system)?);
+    match (&job.work, own_site) {
+        (DiskWork::Grow(_), Some(site)) if site.has_disks() => {
+            steps::perform(system, job, &DiskStep::NoteMetadata)?;
+        }
+        (DiskWork::Move(_), Some(_)) => {
+            steps::remember_old_hosts(system, job, !has_old_host_left)?;
+            // The new standby needs the domU's config.
+            standby::send::sync_after_command(context);
+        }
+        _ => {}
+    }
+    disk_jobs::remove(system, &job.name())
+}
+
+/// Nothing listens at the other end yet, so a refused connection is the good answer.
+fn probe(system: &dyn System, own: IpAddr, others: &[SocketAddr]) -> Result<(), Message> {
+    let own = own.to_string();
+    let route = system.run(&Call::new("ip", ["-o", "route", "get", &own]))?;
+    if !route.stdout.starts_with("local ") {
+        return Err(msg!("it does not have the address {}", own));
+    }
+    for other in others {
+        let (address, port) = (other.ip().to_string(), other.port().to_string());
+        let options = [
+            "-n",
+            "-F",
+            "/dev/null",
+            "-o",
+            "BatchMode=yes",
+            "-o",
+            "ConnectTimeout=10",
+        ];
+        let route = ["-b", &own, "-p", &port, "--", &address, "true"];
+        if is_silence(&system.run(&Call::new("ssh", options.into_iter().chain(route)))?) {
+            return Err(msg!(
+                "it cannot reach {} from {}; see to the firewall, or use --address",
+                other,
+                own
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,394 @@
+//! Does one [`DiskStep`] on this host. The survey on which it was decided is some seconds old, so a
+//! step that could lose data looks again.
+
+use super::inspect::{busy_domus, device_size, metadata_format, read_drbd, was_never_written};
+use super::lvm;
+use crate::core::disk::edit::{FileChange, FileText};
+use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::disk::survey::busy_domu;
+use crate::core::disk::volume::{LEFT_BEHIND_TAG, VolumeName, tag_of_job};
+use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
+use crate::core::former_replica::{FormerReplica, last_move_number};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::size::Size;
+use crate::drbd::{self, DrbdFailureKind};
+use crate::host::act::services::{delete, read, write};
+use crate::host::observe::hostname;
+use crate::host::store::former_replicas;
+use crate::msg;
+use crate::peer::printable;
+use crate::system::{Call, Output, System, shortened};
+use std::time::Duration;
+
+/// Below the limit of root's login.
+const TIME_LIMIT: Duration = Duration::from_secs(240);
+
+/// Where the earlier text of each changed file is kept.
+pub(super) const COPIES_FOLDER: &str = "/var/lib/xen-migrate/replaced";
+
+pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Result<(), Message> {
+    let us = hostname::host(system)?;
+    let own_volume = job.site(&us).and_then(|site| site.volumes.first());
+    let minor = own_volume.map_or(String::new(), |it| it.minor.to_string());
+    let here = JobOnHost { system, job, us };
+    match step {
+        DiskStep::CreateVolume(name, size) => {
+            let (new, size, tag) = (
+                name.temporary(job.id),
+                format!("{}b", size.0),
+                tag_of_job(job.id),
+            );
+            // `--yes` wipes the signatures that an earlier volume has left in this space.
+            here.run(
+                "lvcreate",
+                &[
+                    "--yes", "--addtag", &tag, "-L", &size, "-n", &new.name, &new.group,
+                ],
+            )
+        }
+        DiskStep::Fill {
+            volume,
+            image,
+            offset,
+            length,
+        } => here.fill(volume, image.as_deref(), *offset, *length),
+        DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
+        DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
+        DiskStep::WriteConf(change) => {
+            remember_old_hosts(system, job, true)?;
+            here.write_conf(change)
+        }
+        DiskStep::WriteTable(change) => here.write_file(change),
+        DiskStep::Leave(change) => here.leave(change.as_ref()),
+        DiskStep::DropPeer(peer) => match drbd::major_version(system)? {
+            Some(DrbdVersion::V9) => here.run(
+                "drbdadm",
+                &["del-peer", &format!("{}:{peer}", job.resource)],
+            ),
+            _ => here.run("drbdadm", &["disconnect", job.resource.as_str()]),
+        },
+        DiskStep::Adjust => here.run("drbdadm", &["adjust", job.resource.as_str()]),
+        DiskStep::DeclareEqual => {
+            here.check_all_disks_are_new()?;
+            here.run("drbdsetup", &["new-current-uuid", &minor, "--clear-bitmap"])
+        }
+        DiskStep::DeclareSource => {
+            here.check_all_disks_are_new()?;
+            here.as_primary(&["primary", "--force", job.resource.as_str()], || Ok(()))
+        }
+        DiskStep::NoteMetadata => here.run("drbdsetup", &["check-resize", &minor]),
+        DiskStep::ExtendVolume(name, size) => here.run(
+            "lvextend",
+            &["-L", &format!("{}b", size.0), &name.to_string()],
+        ),
+        DiskStep::FindMetadata => here.run("drbdadm", &["check-resize", job.resource.as_str()]),
+        DiskStep::Resize => here.resize(&minor),
+        DiskStep::Verify => here.run("drbdadm", &["verify", job.resource.as_str()]),
+        DiskStep::Demote => here.demote(),
+    }
+}
+
+/// Saves the hosts that the resource has left, which drbd.conf no longer names.
+pub(super) fn remember_old_hosts(
+    system: &dyn System,
+    job: &DiskJob,
+    has_old_copy: bool,
+) -> Result<(), Message> {
+    let is_new = job
+        .site(&hostname::host(system)?)
+        .is_some_and(|own| job.is_new(own));
+    if is_new {
+        for earlier in job.former_replicas.clone() {
+            former_replicas::save(
+                system,
+                FormerReplica {
+                    needs_outdating: false,
+                    ..earlier
+                },
+            )?;
+        }
+    }
+    let Some(old) = job.leaving_site() else {
+        return Ok(());
+    };
+    let former = FormerReplica {
+        resource: job.resource.clone(),
+        host: old.host.clone(),
+        move_number: last_move_number(&job.former_replicas, &job.resource) + 1,
+        has_old_copy,
+        needs_outdating: has_old_copy && !is_new,
+    };
+    former_replicas::save(system, former)
+}
+
+/// A file that exists while a step may have made the resource Primary. A reboot ends both.
+pub(super) fn promotion_mark(resource: &ResourceName) -> String {
+    format!("/run/xen-migrate/promoted-{resource}")
+}
+
+struct JobOnHost<'a> {
+    system: &'a dyn System,
+    job: &'a DiskJob,
+    us: HostName,
+}
+
+impl JobOnHost<'_> {
+    fn run(&self, program: &str, words: &[&str]) -> Result<(), Message> {
+        let call = Call::new(program, words.iter().copied())
+            .with_time_limit(TIME_LIMIT)
+            .marked_as_change();
+        if program != "dd" {
+            self.system
+                .log(&format!("disk {}: {call}", self.job.resource));
+        }
+        output_of(&call, self.system.run(&call)?).map(drop)
+    }
+
+    fn replica(&self) -> Result<Replica, Message> {
+        let (drbd, _) = read_drbd(self.system, &self.us)?;
+        let replica = drbd.kernel_replica(&self.job.resource).cloned();
+        Ok(replica.unwrap_or_else(|| Replica::unknown(&self.job.resource)))
+    }
+
+    fn fill(
+        &self,
+        volume: &VolumeName,
+        image: Option<&str>,
+        offset: u64,
+        length: u64,
+    ) -> Result<(), Message> {
+        let (source, skip) = match image {
+            Some(path) => (self.system.real_path(path), offset),
+            None => ("/dev/zero".to_string(), 0),
+        };
+        let words = [
+            &format!("if={source}"),
+            &format!("of={}", volume.temporary(self.job.id).path()),
+            &format!("skip={skip}"),
+            &format!("seek={offset}"),
+            &format!("count={length}"),
+            "bs=4M",
+            "iflag=skip_bytes,count_bytes,fullblock",
+            "oflag=seek_bytes,direct",
+            "conv=nocreat,notrunc,fsync",
+            "status=none",
+        ];
+        self.run("dd", &words)
+    }
+
+    /// `drbdadm create-md` would need the volume in drbd.conf, where a boot could find it unfinished.
+    fn complete_volume(&self, volume: &VolumeName, minor: u32) -> Result<(), Message> {
+        let new = volume.temporary(self.job.id);
+        let version = drbd::major_version(self.system)?;
+        let (minor, path, peers) = (
+            minor.to_string(),
+            new.path(),
+            self.job.peer_count().to_string(),
+        );
+        // The checks fail for an image whose size they cannot tell, such as a volume of LVM.
+        let mut words = vec![
+            "--force",
+            "--ignore-sanity-checks",
+            &minor,
+            metadata_format(version),
+            &path,
+            "internal",
+            "create-md",
+        ];
+        if version == Some(DrbdVersion::V9) {
+            words.push(&peers);
+        }
+        self.run("drbdmeta", &words)?;
+        self.run("lvrename", &[&volume.group, &new.name, &volume.name])
+    }
+
+    fn leave_behind(&self, volume: &VolumeName) -> Result<(), Message> {
+        if lvm::volumes(self.system)?
+            .iter()
+            .any(|it| it.name == *volume && it.is_open)
+        {
+            return Err(msg!(
+                "The volume {} on {} is already in use.",
+                volume,
+                self.us
+            ));
+        }
+        self.run(
+            "lvchange",
+            &["--addtag", LEFT_BEHIND_TAG, &volume.to_string()],
+        )?;
+        self.run(
+            "lvrename",
+            &[
+                &volume.group,
+                &volume.name,
+                &volume.left_behind(self.job.id).name,
+            ],
+        )
+    }
+
+    fn write_file(&self, change: &FileChange) -> Result<(), Message> {
+        let (system, path) = (self.system, &change.path);
+        let present = read(system, path)?.unwrap_or_default();
+        if FileText::of_bytes(&present) != change.before {
+            return Err(msg!("{} has just been changed by somebody else", path));
+        }
+        if !present.is_empty() {
+            let name = path.rsplit('/').next().unwrap_or_default();
+            write(
+                system,
+                &format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id),
+                &present,
+            )?;
+        }
+        system.log(&format!("disk {}: writing {path}", self.job.resource));
+        write(system, path, &change.after.to_bytes())
+    }
+
+    /// Takes the change back unless `drbdadm` reads it as it was meant.
+    fn write_conf(&self, change: &FileChange) -> Result<(), Message> {
+        self.write_file(change)?;
+        let checked = self.check_conf();
+        if checked.is_err() {
+            write(self.system, &change.path, &change.before.to_bytes())?;
+        }
+        checked.map_err(|why| msg!("the change to {} was taken back: {}", change.path, why))
+    }
+
+    fn check_conf(&self) -> Result<(), Message> {
+        let (_, conf) = read_drbd(self.system, &self.us)?;
+        let is_as_meant = match conf
+            .resources
+            .iter()
+            .find(|it| it.name == self.job.resource)
+        {
+            Some(layout) => self.job.has_sites_of(layout),
+            None => self.job.site(&self.us).is_none(),
+        };
+        if is_as_meant {
+            Ok(())
+        } else {
+            Err(msg!("drbdadm does not read it as it was meant"))
+        }
+    }
+
+    /// The file goes first. From then on nothing can start here, whatever interrupts the step.
+    fn leave(&self, change: Option<&FileChange>) -> Result<(), Message> {
+        if let Some(change) = change {
+            if let Some(domu) = busy_domus(self.system, &self.us, &self.job.domus)?.first() {
+                return Err(busy_domu(domu, &self.us));
+            }
+            let replica = self.replica()?;
+            let is_only_copy = replica.is_connected()
+                && !replica.peers.iter().any(|peer| {
+                    peer.volumes
+                        .iter()
+                        .all(|volume| volume.disk == Disk::UpToDate)
+                });
+            if replica.role == Role::Primary || is_only_copy {
+                return Err(has_changed(&replica));
+            }
+            // A peer without a disk cannot leave as Outdated. The Primary's handler asks it, and
+            // needs the file for the answer.
+            if replica.peer_is_primary() && replica.volumes.iter().any(|it| it.disk.is_lost()) {
+                return self.run("drbdadm", &["disconnect", self.job.resource.as_str()]);
+            }
+            self.write_conf(change)?;
+        }
+        self.run("drbdsetup", &["down", self.job.resource.as_str()])
+    }
+
+    fn check_all_disks_are_new(&self) -> Result<(), Message> {
+        let replica = self.replica()?;
+        let own = replica.volumes.iter().map(|volume| &volume.disk);
+        let peers = replica.peers.iter().flat_map(|peer| &peer.volumes);
+        let mut disks = own.chain(peers.map(|volume| &volume.disk));
+        if replica.is_connected()
+            && disks.all(|disk| *disk == Disk::Inconsistent)
+            && was_never_written(self.system, &self.job.resource)
+        {
+            return Ok(());
+        }
+        Err(has_changed(&replica))
+    }
+
+    /// `drbdadm resize` would give up after five seconds. DRBD 8.4 resizes only with a Primary.
+    fn resize(&self, minor: &str) -> Result<(), Message> {
+        let resize = || self.run("drbdsetup", &["resize", minor]);
+        let replica = self.replica()?;
+        let has_primary = replica.role == Role::Primary || replica.peer_is_primary();
+        if !replica.is_connected() {
+            Err(has_changed(&replica))
+        } else if has_primary || drbd::major_version(self.system)? == Some(DrbdVersion::V9) {
+            resize()
+        } else {
+            let before = device_size(self.system, minor);
+            self.as_primary(&["primary", self.job.resource.as_str()], || {
+                resize()?;
+                self.await_other_size(minor, before);
+                Ok(())
+            })
+        }
+    }
+
+    /// The new size comes with the peer's answer, and only then do the roles choose the source of
+    /// the resync. After an earlier demotion, each host could wait for the other's data.
+    fn await_other_size(&self, minor: &str, before: Option<Size>) {
+        let until = self.system.clock() + TIME_LIMIT / 2;
+        while device_size(self.system, minor) == before && self.system.clock() < until {
+            self.system.sleep_uninterrupted(Duration::from_secs(1));
+        }
+        self.system.sleep_uninterrupted(Duration::from_secs(5));
+    }
+
+    fn as_primary(
+        &self,
+        promotion: &[&str],
+        work: impl Fn() -> Result<(), Message>,
+    ) -> Result<(), Message> {
+        write(self.system, &promotion_mark(&self.job.resource), b"")?;
+        let done = self.run("drbdadm", promotion).and_then(|()| work());
+        done.and(self.demote())
+    }
+
+    /// udev opens a new Primary for a moment. If it stays open, a domU has been started on it.
+    fn demote(&self) -> Result<(), Message> {
+        for _ in 0..10 {
+            match drbd::demote(self.system, &self.job.resource) {
+                Err(why) if why.kind == DrbdFailureKind::HeldOpen => {
+                    self.system.sleep_uninterrupted(Duration::from_secs(1))
+                }
+                Err(why) => return Err(why.into()),
+                Ok(()) => break,
+            }
+        }
+        delete(self.system, &promotion_mark(&self.job.resource))
+    }
+}
+
+fn has_changed(replica: &Replica) -> Message {
+    msg!("DRBD has changed meanwhile: {}", replica.describe())
+}
+
+pub(super) fn query(system: &dyn System, program: &str, words: &[&str]) -> Result<String, Message> {
+    let call = Call::new(program, words.iter().copied());
+    output_of(&call, system.run(&call)?)
+}
+
+pub(super) fn output_of(call: &Call, output: Output) -> Result<String, Message> {
+    if output.is_success() {
+        return Ok(output.stdout);
+    }
+    // drbdadm ends with the command that has failed, which can have the shared secret. LVM warns of
+    // the locks that it inherits.
+    let is_cause =
+        |line: &&str| !line.starts_with("Command '") && !line.starts_with("File descriptor ");
+    let lines = Vec::from_iter(output.stderr.lines().map(str::trim).filter(is_cause));
+    Err(msg!(
+        "{}: {}: {}",
+        call.program,
+        output.status,
+        shortened(&printable(&lines.join(" ")), 400)
+    ))
+}

@@ -1,0 +1,59 @@
+//! Stores the unfinished jobs of `xen-migrate disk`, each in a file. Only that verb knows all of
+//! their contents.
+
+use super::audit::FileAudit;
+use crate::core::advice::Advice;
+use crate::core::inventory::damage::OwnFile;
+use crate::core::inventory::{HostProblem, UnfinishedDisk};
+use crate::core::message::Message;
+use crate::core::names::{join, unique};
+use crate::msg;
+use crate::system::System;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::path::Path;
+
+const FOLDER: &str = "/var/lib/xen-migrate/disk-jobs";
+
+pub(crate) fn path(name: &str) -> String {
+    format!("{FOLDER}/{name}.json")
+}
+
+/// A damaged file is left out, and `status` reports it.
+pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn System) -> Vec<T> {
+    let files = system.list(Path::new(FOLDER)).unwrap_or_default();
+    let names = files.iter().filter_map(|file| file.strip_suffix(".json"));
+    names.filter_map(|name| read(system, name)).collect()
+}
+
+pub(crate) fn read<T: DeserializeOwned>(system: &dyn System, name: &str) -> Option<T> {
+    serde_json::from_slice(&system.read(Path::new(&path(name))).ok()?).ok()
+}
+
+pub(crate) fn save(system: &dyn System, name: &str, job: &impl Serialize) -> Result<(), Message> {
+    let saved = system.replace(Path::new(&path(name)), &serde_json::to_vec(job)?);
+    saved.map_err(|why| msg!("{}: {}", path(name), why))
+}
+
+pub(crate) fn remove(system: &dyn System, name: &str) -> Result<(), Message> {
+    let removed = system.remove(Path::new(&path(name)));
+    removed.map_err(|why| msg!("{}: {}", path(name), why))
+}
+
+/// One for each command.
+pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
+    let jobs: Vec<UnfinishedDisk> = read_all(system);
+    let mut problems = Vec::new();
+    for command in unique(jobs.iter().map(|job| &job.command)) {
+        let its_jobs = jobs.iter().filter(|job| job.command == *command);
+        let disks = join(its_jobs.map(|job| &job.resource), ", ");
+        let what = msg!("the work on these disks is not finished: {}", disks);
+        let advice = Advice::If(msg!("it was interrupted"), command.clone());
+        problems.push(HostProblem::new(what, Some(advice)));
+    }
+    problems
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.check_json_folder::<String, UnfinishedDisk>(|_| OwnFile::DiskJob, FOLDER, ".json");
+}

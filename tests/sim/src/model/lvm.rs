@@ -1,0 +1,165 @@
+//! The logical volumes below DRBD. Only a fleet with [`Fleet::has_storage`] has them.
+//!
+//! The guests' data stays in the [`Replica`](super::Replica). A volume has what decides whether
+//! that can be attached, and how large it is.
+
+use crate::model::{Fleet, Version};
+use serde::{Deserialize, Serialize};
+
+pub const EXTENT_BYTES: u64 = 4 << 20;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Group {
+    pub name: String,
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct LogicalVolume {
+    pub group: String,
+    pub name: String,
+    pub bytes: u64,
+    pub tags: Vec<String>,
+    /// The parts that were overwritten since it was created. The rest is an earlier guest's.
+    pub overwritten: Vec<(u64, u64)>,
+    /// The size that the volume had when DRBD's metadata was put at its end.
+    pub metadata_end: Option<u64>,
+    /// The size that drbd-utils have noted, by which they find the metadata.
+    pub noted_end: u64,
+    /// DRBD has had it.
+    pub has_held_data: bool,
+}
+
+impl LogicalVolume {
+    pub fn path(&self) -> String {
+        format!("/dev/{}/{}", self.group, self.name)
+    }
+
+    pub fn is_all_overwritten(&self) -> bool {
+        let mut parts = self.overwritten.clone();
+        parts.sort();
+        let mut reached = 0;
+        for (start, end) in parts {
+            if start <= reached {
+                reached = reached.max(end);
+            }
+        }
+        reached >= self.bytes
+    }
+
+    /// What `drbdmeta check-resize` does.
+    pub fn move_metadata_by_note(&mut self) {
+        if self.metadata_end == Some(self.noted_end) {
+            self.metadata_end = Some(self.bytes);
+            self.noted_end = self.bytes;
+        }
+    }
+}
+
+impl Fleet {
+    /// `word` is a path, or `GROUP/NAME`.
+    pub fn logical_volume(&mut self, host: &str, word: &str) -> Option<&mut LogicalVolume> {
+        let (group, name) = word.trim_start_matches("/dev/").split_once('/')?;
+        let mut volumes = self.host_mut(host).volumes.iter_mut();
+        volumes.find(|it| it.group == group && it.name == name)
+    }
+
+    pub fn free_bytes(&self, host: &str, group: &str) -> Option<u64> {
+        let host = self.host(host);
+        let total = host.groups.iter().find(|it| it.name == group)?.bytes;
+        let own = host.volumes.iter().filter(|it| it.group == group);
+        Some(total.saturating_sub(own.map(|it| it.bytes).sum()))
+    }
+
+    pub fn is_volume_open(&self, host: &str, path: &str) -> bool {
+        self.resources.iter().any(|resource| {
+            let replica = resource.on.get(host);
+            replica.is_some_and(|it| it.up && !it.is_diskless())
+                && resource.disks_on(host).iter().any(|disk| disk == path)
+        })
+    }
+
+    /// Gives each replica without a disk what it would find on its volumes.
+    pub(crate) fn look_at_volumes(&mut self, host: &str) {
+        // Later versions do not look for the metadata on a volume that was extended.
+        let finds_metadata = self.host(host).utils < Version::new(9, 26);
+        for name in self.resources_of(host) {
+            let replica = self.replica(host, &name).expect("listed");
+            if replica.client || (replica.up && !replica.is_diskless()) {
+                continue;
+            }
+            let disks = self.resource(&name).expect("listed").disks_on(host);
+            let (mut is_blank, mut is_new) = (false, false);
+            for disk in disks {
+                let Some(volume) = self.logical_volume(host, &disk) else {
+                    is_blank = true;
+                    continue;
+                };
+                if finds_metadata {
+                    volume.move_metadata_by_note();
+                }
+                if volume.metadata_end == Some(volume.bytes) {
+                    volume.noted_end = volume.bytes;
+                    is_new |= !std::mem::replace(&mut volume.has_held_data, true);
+                } else {
+                    is_blank = true;
+                }
+            }
+            let replica = self.replica_mut(host, &name).expect("listed");
+            if is_new {
+                replica.create_meta_data();
+            }
+            replica.blank = is_blank;
+        }
+    }
+
+    /// Changes each volume of a replica.
+    pub fn change_volumes(
+        &mut self,
+        host: &str,
+        resource: &str,
+        change: impl Fn(&mut LogicalVolume),
+    ) {
+        for disk in self
+            .resource(resource)
+            .map_or(Vec::new(), |it| it.disks_on(host))
+        {
+            if let Some(volume) = self.logical_volume(host, &disk) {
+                change(volume);
+            }
+        }
+    }
+
+    /// The size of the device that the connected hosts could have.
+    pub fn possible_bytes(&mut self, host: &str, resource: &str) -> u64 {
+        let members = self.partition(host, resource);
+        let mut sizes = Vec::new();
+        for member in &members {
+            let disks = self
+                .resource(resource)
+                .expect("a resource")
+                .disks_on(member);
+            sizes.extend(self.logical_volume(member, &disks[0]).map(|it| it.bytes));
+        }
+        let volume = sizes.into_iter().min().unwrap_or(0);
+        let bitmap = (volume / 4096 / 8).next_multiple_of(4096);
+        volume.saturating_sub(36 * 1024 + bitmap * (members.len() as u64 - 1))
+    }
+
+    /// The files in sysfs that have the sizes of a host's devices.
+    pub fn size_files(&self, host: &str) -> Vec<(String, String)> {
+        let mut files = Vec::new();
+        for resource in self
+            .resources
+            .iter()
+            .filter(|it| self.has_storage && it.stacked.is_empty())
+        {
+            let is_up = resource.on.get(host).is_some_and(|it| it.up);
+            for volume in resource.volumes.iter().filter(|_| is_up) {
+                let path = format!("/sys/class/block/drbd{}/size", volume.minor);
+                files.push((path, format!("{}\n", resource.bytes / 512)));
+            }
+        }
+        files
+    }
+}

@@ -1,0 +1,349 @@
+//! The files `/etc/drbd.d/*.res`, which a fleet with [`Fleet::has_storage`] reads. Without that,
+//! all hosts of a resource have the same drbd.conf, which is only in the model.
+//!
+//! The files decide on the hosts, their addresses and their disks. Of the options, `fencing`,
+//! `quorum` and `verify-alg` are read, when the file changes.
+
+use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
+use crate::model::{Conf, Fleet, PeerLink, Replica, Resource, VolumeConf};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
+
+const FOLDER: &str = "/etc/drbd.d";
+const DISK_BYTES: u64 = 10 << 30;
+
+/// A resource as one host's file has it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ResourceFile {
+    pub path: String,
+    pub hosts: BTreeMap<String, FileSection>,
+    /// What the hosts inherit.
+    inherited: FileSection,
+    options: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct FileSection {
+    pub address: String,
+    pub port: u16,
+    node_id: u32,
+    /// These two are by volume.
+    disks: BTreeMap<u32, String>,
+    minors: BTreeMap<u32, u32>,
+}
+
+impl ResourceFile {
+    pub fn disk(&self, host: &str, volume: u32) -> Option<&String> {
+        self.hosts
+            .get(host)?
+            .disks
+            .get(&volume)
+            .or(self.inherited.disks.get(&volume))
+    }
+}
+
+impl Resource {
+    /// The hosts that the drbd.conf of `host` names.
+    pub fn hosts_in_file_of(&self, host: &str) -> Vec<&String> {
+        match self.file_of(host) {
+            Some(file) => file.hosts.keys().collect(),
+            None => self.on.keys().collect(),
+        }
+    }
+
+    pub fn file_of(&self, host: &str) -> Option<&ResourceFile> {
+        self.on.get(host)?.file.as_ref()
+    }
+
+    pub fn is_in_file_of(&self, host: &str) -> bool {
+        self.on.get(host).is_some_and(|it| !it.is_undefined)
+    }
+
+    pub fn disks_on(&self, host: &str) -> Vec<String> {
+        let disk = |volume: &VolumeConf| {
+            let named = self
+                .file_of(host)
+                .and_then(|it| it.disk(host, volume.number));
+            named.unwrap_or(&volume.disk).clone()
+        };
+        self.volumes.iter().map(disk).collect()
+    }
+}
+
+impl Fleet {
+    /// Gives each host a volume group, and each replica that lacks them its volumes and its file.
+    pub fn add_storage(&mut self) {
+        self.has_storage = true;
+        for host in self.hosts.values_mut().filter(|it| it.groups.is_empty()) {
+            host.groups.push(Group {
+                name: "vg0".to_string(),
+                bytes: 500 << 30,
+            });
+            let common = b"global { usage-count no; }\n";
+            let _ = host
+                .files
+                .write(&format!("{FOLDER}/global_common.conf"), common, 0o644);
+        }
+        for resource in self.resources.clone() {
+            if resource.on.values().any(|it| it.file.is_some()) {
+                continue;
+            }
+            self.resource_mut(&resource.name).expect("listed").bytes = DISK_BYTES;
+            for (name, replica) in &resource.on {
+                let text = self.resource_text(&resource, name);
+                let host = self.host_mut(name);
+                let _ = host.files.write(
+                    &format!("{FOLDER}/{}.res", resource.name),
+                    text.as_bytes(),
+                    0o644,
+                );
+                for volume in resource.volumes.iter().filter(|_| !replica.client) {
+                    host.volumes.push(LogicalVolume {
+                        group: "vg0".to_string(),
+                        name: volume.disk.trim_start_matches("/dev/vg0/").to_string(),
+                        bytes: DISK_BYTES + EXTENT_BYTES,
+                        metadata_end: Some(DISK_BYTES + EXTENT_BYTES),
+                        noted_end: DISK_BYTES + EXTENT_BYTES,
+                        has_held_data: true,
+                        ..LogicalVolume::default()
+                    });
+                }
+            }
+        }
+        for host in Vec::from_iter(self.hosts.keys().cloned()) {
+            self.read_resource_files(&host)
+                .expect("they were just written");
+        }
+    }
+
+    fn resource_text(&self, resource: &Resource, host: &str) -> String {
+        let (conf, is_v9) = (
+            &resource.on[host].configured,
+            self.host(host).drbd == DrbdVersion::V9,
+        );
+        let mut text = format!("resource {} {{\n", resource.name);
+        for VolumeConf {
+            number,
+            device,
+            disk,
+            ..
+        } in &resource.volumes
+        {
+            let settings = format!("device {device}; disk {disk}; meta-disk internal;");
+            text += &match resource.implicit {
+                true => format!("    {settings}\n"),
+                false => format!("    volume {number} {{ {settings} }}\n"),
+            };
+        }
+        text += &format!(
+            "    {} {{ fencing {}; }}\n",
+            if is_v9 { "net" } else { "disk" },
+            conf.fencing
+        );
+        if conf.quorum {
+            text += "    options { quorum majority; }\n";
+        }
+        for (name, replica) in &resource.on {
+            text += &format!(
+                "    on {name} {{ address {}:{};",
+                self.host(name).drbd_address(),
+                resource.port
+            );
+            if is_v9 {
+                text += &format!(" node-id {};", replica.node_id);
+            }
+            text += if replica.client {
+                " disk none; }\n"
+            } else {
+                " }\n"
+            };
+        }
+        if is_v9 {
+            let hosts = Vec::from_iter(resource.on.keys().cloned()).join(" ");
+            text += &format!("    connection-mesh {{ hosts {hosts}; }}\n");
+        }
+        text + "}\n"
+    }
+
+    /// Brings the model in line with a host's files. The error is that of `drbdadm`.
+    pub fn read_resource_files(&mut self, host: &str) -> Result<(), String> {
+        if !self.has_storage {
+            return Ok(());
+        }
+        let files = &self.host(host).files;
+        let mut found = BTreeMap::new();
+        for name in files.list(FOLDER).unwrap_or_default() {
+            let path = format!("{FOLDER}/{name}");
+            if let Some(text) = files.text(&path).filter(|_| name.ends_with(".res")) {
+                found.extend(parse(&path, &text).ok_or(format!("{path}: Parse error\n"))?);
+            }
+        }
+        found.retain(|_, file| file.hosts.contains_key(host));
+        for (name, file) in &found {
+            if let Some(stranger) = file.hosts.keys().find(|it| !self.hosts.contains_key(*it)) {
+                return Err(format!("{}: the lab has no host {stranger}\n", file.path));
+            }
+            if self.resource(name).and_then(|it| it.file_of(host)) != Some(file) {
+                self.define(host, name, file);
+            }
+        }
+        for resource in &mut self.resources {
+            if let Some(replica) = resource.on.get_mut(host) {
+                replica.is_undefined = !found.contains_key(&resource.name);
+            }
+        }
+        self.look_at_volumes(host);
+        Ok(())
+    }
+
+    fn define(&mut self, host: &str, name: &str, file: &ResourceFile) {
+        if self.resource(name).is_none() {
+            self.resources.push(new_resource(host, name, file));
+        }
+        let resource = self.resource_mut(name).expect("just added");
+        let defined = resource.on.values().find(|it| !it.is_undefined);
+        let conf = defined.map_or(Conf::default(), |it| it.configured.clone());
+        for (other, section) in &file.hosts {
+            resource.on.entry(other.clone()).or_insert_with(|| {
+                let mut replica =
+                    Replica::new(section.node_id, conf.clone(), resource.volumes.len(), 0);
+                replica.replace_disks();
+                replica.is_undefined = true;
+                replica
+            });
+        }
+        let replica = resource.on.get_mut(host).expect("it is named");
+        if replica
+            .file
+            .as_ref()
+            .is_none_or(|old| old.options != file.options)
+        {
+            let conf = &mut replica.configured;
+            conf.fencing = file
+                .options
+                .get("fencing")
+                .map_or(Fencing::DontCare, |it| it.as_str().into());
+            conf.quorum = file.options.get("quorum").is_some_and(|it| it != "off");
+            conf.verifies |= file.options.contains_key("verify-alg");
+        }
+        replica.file = Some(file.clone());
+        self.has_handlers |= file.options.contains_key("fence-peer");
+    }
+
+    /// Ends the connections that the file no longer has. What the metadata knows of such a peer
+    /// passes to the one that takes its place.
+    pub(crate) fn forget_former_peers(&mut self, host: &str, resource: &str) {
+        let wanted = self.other_hosts(host, resource);
+        let present = self
+            .replica(host, resource)
+            .map_or(Vec::new(), |it| Vec::from_iter(it.peers.keys().cloned()));
+        let mut new = wanted.iter().filter(|peer| !present.contains(peer));
+        for former in present.iter().filter(|peer| !wanted.contains(peer)) {
+            self.disconnect(host, resource, former);
+            let peers = &mut self.replica_mut(host, resource).expect("just seen").peers;
+            if let (Some(link), Some(new)) = (peers.remove(former), new.next()) {
+                peers.insert(
+                    new.clone(),
+                    PeerLink {
+                        state: Connection::StandAlone,
+                        ..link
+                    },
+                );
+            }
+        }
+    }
+}
+
+fn new_resource(host: &str, name: &str, file: &ResourceFile) -> Resource {
+    let mut minors = file.inherited.minors.clone();
+    minors.extend(&file.hosts[host].minors);
+    let volume = |(number, minor)| VolumeConf {
+        number,
+        minor,
+        device: format!("/dev/drbd{minor}"),
+        disk: file.disk(host, number).cloned().unwrap_or_default(),
+    };
+    Resource {
+        name: name.to_string(),
+        implicit: minors.len() == 1,
+        volumes: minors.into_iter().map(volume).collect(),
+        port: file.hosts[host].port,
+        sync_takes: 3000,
+        bytes: 0,
+        on: BTreeMap::new(),
+        stacked: Vec::new(),
+    }
+}
+
+/// It does not share the program's reader, and knows no signs within quotes.
+fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
+    let lines = text
+        .lines()
+        .map(|line| line.split('#').next().unwrap_or_default());
+    let text = Vec::from_iter(lines).join(" ").replace('"', "");
+    let mut resources: BTreeMap<String, ResourceFile> = BTreeMap::new();
+    let mut open: Vec<Vec<&str>> = Vec::new();
+    for piece in text.split_inclusive(['{', '}', ';']) {
+        let words = Vec::from_iter(piece.trim_end_matches(['{', '}', ';']).split_whitespace());
+        let within = |keyword| {
+            open.iter()
+                .find(|it| it.first() == Some(&keyword))?
+                .get(1)
+                .copied()
+        };
+        match (piece.chars().last()?, within("resource")) {
+            ('{', _) => open.push(words),
+            (';', Some(name)) => {
+                let file = resources.entry(name.to_string()).or_default();
+                file.path = path.to_string();
+                read_setting(
+                    file,
+                    within("on"),
+                    within("volume").unwrap_or("0").parse().ok()?,
+                    &words,
+                )?;
+            }
+            (';', None) => {}
+            _ if !words.is_empty() => return None,
+            ('}', _) => drop(open.pop()?),
+            _ => {}
+        }
+    }
+    let has_device = |file: &ResourceFile| {
+        !file.inherited.minors.is_empty() || file.hosts.values().all(|it| !it.minors.is_empty())
+    };
+    (open.is_empty() && resources.values().all(has_device)).then_some(resources)
+}
+
+fn read_setting(
+    file: &mut ResourceFile,
+    host: Option<&str>,
+    volume: u32,
+    words: &[&str],
+) -> Option<()> {
+    let section = match host {
+        Some(host) => file.hosts.entry(host.to_string()).or_default(),
+        None => &mut file.inherited,
+    };
+    match *words {
+        ["device", .., device] => {
+            section
+                .minors
+                .insert(volume, device.trim_start_matches("/dev/drbd").parse().ok()?);
+        }
+        ["disk", disk] => drop(section.disks.insert(volume, disk.to_string())),
+        ["address", .., end] => {
+            let (address, port) = end.rsplit_once(':')?;
+            (section.address, section.port) = (address.to_string(), port.parse().ok()?);
+        }
+        ["node-id", id] => section.node_id = id.parse().ok()?,
+        ["hosts", ..] => {}
+        [option, ..] => drop(
+            file.options
+                .insert(option.to_string(), words[1..].join(" ")),
+        ),
+        [] => return None,
+    }
+    Some(())
+}

@@ -1,0 +1,196 @@
+//! The programs for the volumes below DRBD: LVM's, `dd`, `stat` and `drbdmeta`.
+
+use crate::invariants::Kind;
+use crate::model::Fleet;
+use crate::model::lvm::{EXTENT_BYTES, LogicalVolume};
+use crate::programs::{Ctx, Printed};
+
+/// `None`: it is none of these programs, or not about such a volume.
+pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
+    ctx.lab.with(|fleet| {
+        if !fleet.has_storage {
+            return None;
+        }
+        let mut lvm = Lvm { fleet, host: ctx.host };
+        let done = match (name, args) {
+            ("vgs" | "lvs", _) => Ok(lvm.report(name, args)),
+            ("lvcreate", [.., group]) => lvm.create(group, args),
+            ("lvextend", ["-L", size, volume]) if lvm.volume(volume).is_ok() => lvm.extend(volume, size),
+            ("lvrename", [group, old, new]) => lvm.rename(group, old, new),
+            ("lvremove", [.., volume]) => lvm.remove(volume),
+            ("lvchange", ["--addtag", tag, volume]) => lvm.volume(volume).map(|it| {
+                it.tags.push(tag.to_string());
+                String::new()
+            }),
+            ("drbdmeta", ["--force", "--ignore-sanity-checks", _, _, volume, "internal", "create-md", ..]) => lvm.overwrite(volume).map(|it| {
+                it.metadata_end = Some(it.bytes);
+                String::new()
+            }),
+            ("drbdmeta", ["--verbose", _, _, volume, "internal", "dstate"]) => match lvm.volume(volume) {
+                Ok(it) if it.metadata_end == Some(it.bytes) => Ok("Consistent\n".to_string()),
+                Ok(it) if it.metadata_end == Some(it.noted_end) => Err("Metadata was at the last known location, and seems to still be valid.\nNo valid meta data found".to_string()),
+                _ => Err("No valid meta data found".to_string()),
+            },
+            ("dd", _) => lvm.write(operand(args, "of=").filter(|it| *it != "/dev/null")?, args),
+            ("stat", [.., path]) => match lvm.fleet.host(ctx.host).files.read(path) {
+                Ok(bytes) => Ok(format!("{} regular file\n", bytes.len())),
+                Err(why) => Err(format!("cannot statx '{path}': {why}")),
+            },
+            _ => return None,
+        };
+        Some(done.map_or_else(|why| Printed::fail(5, format!("  {why}\n")), Printed::ok))
+    })
+}
+
+fn operand<'a>(args: &[&'a str], key: &str) -> Option<&'a str> {
+    args.iter().find_map(|arg| arg.strip_prefix(key))
+}
+
+fn option<'a>(args: &[&'a str], names: &[&str]) -> Option<&'a str> {
+    args.iter()
+        .skip_while(|it| !names.contains(it))
+        .nth(1)
+        .copied()
+}
+
+/// In whole extents.
+fn bytes_of(size: &str) -> Result<u64, String> {
+    for (unit, shift) in [('b', 0), ('m', 20), ('g', 30)] {
+        let number = size
+            .to_lowercase()
+            .strip_suffix(unit)
+            .map(str::parse::<u64>);
+        if let Some(Ok(number)) = number {
+            return Ok((number << shift).next_multiple_of(EXTENT_BYTES));
+        }
+    }
+    Err(format!("Invalid argument for --size: {size}"))
+}
+
+struct Lvm<'a> {
+    fleet: &'a mut Fleet,
+    host: &'a str,
+}
+
+impl Lvm<'_> {
+    fn volume(&mut self, word: &str) -> Result<&mut LogicalVolume, String> {
+        let volume = self.fleet.logical_volume(self.host, word);
+        volume.ok_or(format!("Failed to find logical volume \"{word}\""))
+    }
+
+    /// The columns are always those that xen-migrate asks for.
+    fn report(&self, program: &str, args: &[&str]) -> String {
+        let host = self.fleet.host(self.host);
+        let mut text = String::new();
+        for group in host.groups.iter().filter(|_| program == "vgs") {
+            let free = self.fleet.free_bytes(self.host, &group.name).unwrap_or(0);
+            text += &format!("  {}|wz--n-|{free}|{EXTENT_BYTES}\n", group.name);
+        }
+        for it in host.volumes.iter().filter(|_| program == "lvs") {
+            let open = if self.fleet.is_volume_open(self.host, &it.path()) {
+                'o'
+            } else {
+                '-'
+            };
+            text += &format!(
+                "  {}|{}|-wi-a{open}----|{}||{}\n",
+                it.group,
+                it.name,
+                it.bytes,
+                it.tags.join(",")
+            );
+        }
+        text.replace('|', option(args, &["--separator"]).unwrap_or(" "))
+    }
+
+    fn check_room(&self, group: &str, bytes: u64) -> Result<(), String> {
+        match self.fleet.free_bytes(self.host, group) {
+            None => Err(format!("Volume group \"{group}\" not found")),
+            Some(free) if free < bytes => Err(format!(
+                "Volume group \"{group}\" has insufficient free space"
+            )),
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn check_name_is_free(&mut self, group: &str, name: &str) -> Result<(), String> {
+        match self.volume(&format!("{group}/{name}")) {
+            Ok(_) => Err(format!("Logical Volume \"{name}\" already exists")),
+            Err(_) => Ok(()),
+        }
+    }
+
+    fn create(&mut self, group: &str, args: &[&str]) -> Result<String, String> {
+        let usage = "Simulated is: lvcreate -L SIZE -n NAME GROUP";
+        let name = option(args, &["-n", "--name"]).ok_or(usage)?;
+        let bytes = bytes_of(option(args, &["-L", "--size"]).ok_or(usage)?)?;
+        self.check_name_is_free(group, name)?;
+        self.check_room(group, bytes)?;
+        self.fleet.host_mut(self.host).volumes.push(LogicalVolume {
+            group: group.to_string(),
+            name: name.to_string(),
+            bytes,
+            tags: Vec::from_iter(option(args, &["--addtag"]).map(String::from)),
+            ..LogicalVolume::default()
+        });
+        Ok(String::new())
+    }
+
+    fn extend(&mut self, word: &str, size: &str) -> Result<String, String> {
+        let volume = self.volume(word)?.clone();
+        let more = match size.strip_prefix('+') {
+            Some(more) => bytes_of(more)?,
+            None => bytes_of(size)?.saturating_sub(volume.bytes),
+        };
+        if more == 0 {
+            return Err("New size is not larger than existing size".to_string());
+        }
+        self.check_room(&volume.group, more)?;
+        self.volume(word)?.bytes += more;
+        Ok(String::new())
+    }
+
+    fn rename(&mut self, group: &str, old: &str, new: &str) -> Result<String, String> {
+        self.check_name_is_free(group, new)?;
+        self.volume(&format!("{group}/{old}"))?.name = new.to_string();
+        Ok(String::new())
+    }
+
+    fn remove(&mut self, word: &str) -> Result<String, String> {
+        let path = self.volume(word)?.path();
+        if self.fleet.is_volume_open(self.host, &path) {
+            return Err(format!("Logical volume {word} in use."));
+        }
+        self.fleet
+            .host_mut(self.host)
+            .volumes
+            .retain(|it| it.path() != path);
+        Ok(String::new())
+    }
+
+    fn overwrite(&mut self, word: &str) -> Result<&mut LogicalVolume, String> {
+        if self.volume(word)?.has_held_data {
+            let text = format!("{word} on {} has held data, and is overwritten", self.host);
+            self.fleet.add_finding(Kind::Overwritten, word, &text);
+        }
+        self.volume(word)
+    }
+
+    fn write(&mut self, word: &str, args: &[&str]) -> Result<String, String> {
+        let number = |key| {
+            operand(args, key)
+                .and_then(|it| it.parse::<u64>().ok())
+                .unwrap_or(0)
+        };
+        let (start, end) = (number("seek="), number("seek=") + number("count="));
+        let volume = self.overwrite(word)?;
+        if end > volume.bytes {
+            return Err("No space left on device".to_string());
+        }
+        volume.overwritten.push((start, end));
+        if end == volume.bytes {
+            volume.metadata_end = None;
+        }
+        Ok(String::new())
+    }
+}
