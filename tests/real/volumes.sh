@@ -1,0 +1,58 @@
+# shellcheck shell=bash disable=SC2154
+# More words for stories about `xen-migrate disk`, on three Dom0s. Each has the volume group vg0 on its two spare disks.
+
+# These Dom0s boot without udev, which LVM and DRBD meet on every other host.
+START_STORAGE='modprobe dm-mod && /lib/systemd/systemd-udevd --daemon >/dev/null 2>&1 && vgchange -ay'
+
+volume_groups() {
+	everywhere "echo 'devices { global_filter = [ \"a|^/dev/vd[bc]\$|\", \"r|.*|\" ] }' >/etc/lvm/lvmlocal.conf && $START_STORAGE &&
+		tr '\\0' x </dev/zero | head -c 16M | tee /dev/vdb >/dev/vdc && vgcreate --yes -s 1M vg0 /dev/vdb /dev/vdc"
+}
+
+# The handlers of the cluster, with short waits. A resync is slow enough for a power failure to come in its middle.
+common_section() {
+	everywhere 'echo "global { usage-count no; } common {
+		net { protocol C; ping-int 2; ping-timeout 30; connect-int 3; }
+		disk { fencing resource-and-stonith; c-plan-ahead 0; resync-rate 500K; c-min-rate 0; }
+		handlers {
+			fence-peer \"/usr/local/bin/xen-drbd fence-peer\";
+			after-resync-target \"/usr/local/bin/xen-drbd after-resync-target\";
+		}
+	}" >/etc/drbd.d/global_common.conf && sync'
+}
+
+# A Dom0 loses its power as soon as the condition holds there, while the command runs on another. Leaves the command's $rc.
+power_fails_during() { # host command victim condition
+	{ until_on "$3" "$4" && "$here/down" "$3"; } 9>&- &
+	local watcher=$!
+	on "$1" "$2"
+	wait $watcher || fail "dom0-$3 has kept its power"
+}
+
+# `adjust` may not find the metadata of a volume that has just grown. That is for the program to deal with.
+boots_with_volumes() { # host
+	"$here/up" "$1" 9>&- || fail "dom0-$1 does not boot"
+	listen_to "$1"
+	on "$1" "$START_STORAGE && drbdadm adjust all; cat /proc/drbd"
+}
+
+# The volume below DRBD has every write that was confirmed before it is read, and the end of the image.
+volume_has_all() { # host…
+	local host why
+	for host; do
+		cp "$JOURNAL" "$RUN/confirmed"
+		dom0 "$host" "dd if=/dev/vg0/$domu iflag=direct bs=1M count=4 status=none" </dev/null >"$RUN/volume"
+		why=$(JOURNAL=$RUN/confirmed ledger "$domu" holds "$RUN/volume") || fail "LOST: $domu on dom0-$host: $why"
+		grep -qa 'the end of the image' "$RUN/volume" || fail "the volume on dom0-$host lacks the image"
+		! grep -qa xxxxxxxx "$RUN/volume" || fail "the volume on dom0-$host has what was there before"
+		say "dom0-$host has all $(grep -c " $domu beat " "$RUN/confirmed") confirmed writes"
+	done
+}
+
+verify_finds_nothing() { # host resource
+	on "$1" "dmesg -C && drbdadm verify $2"
+	gives 0
+	until_on "$1" "dmesg | grep -q 'Online verify *done'" || fail "the verify does not end"
+	on "$1" "! dmesg | grep -i 'out of sync' && drbdsetup events2 --now --statistics $2"
+	gives 0 out-of-sync:0
+}
