@@ -102,7 +102,15 @@ impl Work {
             if has_begun && ![A, B, C].into_iter().any(names_it) {
                 return Err("status does not name the command".to_string());
             }
-            succeeded(self.run(lab))?;
+            let again = self.run(lab);
+            // No new job begins from a disk that is only Consistent after its host's boot.
+            if !has_begun
+                && matches!(fault, Fault::Power(A))
+                && again.err.contains("No other host has an UpToDate copy")
+            {
+                return Ok(());
+            }
+            succeeded(again)?;
             self.check_is_done(lab)?;
         }
         if self.before.is_empty() && !matches!(fault, Fault::Power(A)) && lab.runs_on("web") != [A]
