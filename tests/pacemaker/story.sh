@@ -81,7 +81,11 @@ join_lab_and_cluster() {
 		[ ! -e "$dir/hosts/hosts/\$1" ] || exec $built/examples/lab --dir $dir/hosts power off "\$1"
 	END
 	chmod +x "$AGENT" "$UNPLUGGED" "$dir/hosts/handler"
-	./cluster up || { echo "pacemaker: $name: no cluster" >&2 && exit 77; }
+	# On a busy machine the daemons may fail to form a cluster. Nothing of ours has run yet, so they get a second start.
+	if ! ./cluster up; then
+		UNPLUGGED='' ./cluster down
+		./cluster up || { echo "pacemaker: $name: no cluster" >&2 && exit 77; }
+	fi
 	while sleep 1 && [ -e "$AGENT" ]; do lab pass 3 >/dev/null 2>&1 & done &
 	real=$(cd "$dir/hosts/hosts" && echo *)
 	for node in $real; do options "$node" >"$dir/options-$node"; done
