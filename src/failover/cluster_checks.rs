@@ -3,7 +3,6 @@
 //! Every failover heeds its notes of old data. One without a person also needs its proof that the
 //! dead hosts are off, and have confirmed no write that is missing here.
 
-use super::tell_cluster::own_cluster;
 use crate::core::advice::{Advice, Note};
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
@@ -17,7 +16,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::failover::job::Job;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
+use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::before_joining;
 use crate::msg;

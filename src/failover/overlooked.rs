@@ -6,7 +6,6 @@
 
 use super::report::commands::failover_all_for;
 use super::report::{report_left_off, report_not_tried, report_problem};
-use super::tell_cluster::own_cluster;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
@@ -20,6 +19,7 @@ use crate::core::notes::StopMark;
 use crate::core::replication::connect;
 use crate::failover::job::Job;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status::own_cluster;
 use crate::host::observe::inspect::HostStateCache;
 use crate::host::peers;
 use crate::host::peers::signs_of_life::inspect_host;

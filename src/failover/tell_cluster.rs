@@ -15,16 +15,10 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, unique};
 use crate::host::act::cluster_notes;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
+use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::store::fences;
 use crate::msg;
 use crate::system::System;
-
-/// `None`: our cluster is not set up here, or does not run here.
-pub(super) fn own_cluster(system: &dyn System) -> Option<ClusterStatus> {
-    cluster_status::our_config(system)?;
-    cluster_status::status(system)
-}
 
 /// Keeps the cluster from starting the domUs of `--except`.
 pub(super) fn keep_excepted_off(

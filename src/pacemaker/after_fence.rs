@@ -1,7 +1,7 @@
 //! What each host does, in a process of its own, while the fence of another one stands or writes
 //! are stalled.
 //!
-//! 1. Writes that DRBD's handler has left waiting are [resumed](stalled_writes).
+//! 1. Writes that DRBD's handler has left waiting are [resumed](stalls::end_after_fences).
 //! 2. The coordinator does the failover for all hosts, until that has once been complete. If it is
 //!    not by the next `monitor`, each other host starts what it can, so that no domU depends on the
 //!    coordinator's health.
@@ -21,6 +21,7 @@ use crate::core::names::HostName;
 use crate::core::status_file::Moment;
 use crate::failover;
 use crate::host::act::cluster_notes::{self, end_fence};
+use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
@@ -58,7 +59,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
 
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
     let mut records = current_records(system, &us, &status)?;
-    stalled_writes::resume_after_fences(system, &us, &status);
+    stalls::end_after_fences(system, &us, &drbd_state(system, &us));
     let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
     for index in 0..records.len() {
         if is_our_turn(system, &status, &records[index], is_coordinator) {

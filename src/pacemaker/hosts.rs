@@ -4,7 +4,7 @@
 //! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
 //! and in the end by a fence.
 
-use super::{OcfExit, after_fence, maintenance, old_data, quorum, stalled_writes, switches};
+use super::{OcfExit, after_fence, maintenance, old_data, quorum, switches};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
@@ -12,7 +12,7 @@ use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
-use crate::host::act::cluster_notes;
+use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cluster_status, hostname};
@@ -78,7 +78,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = drbd_state(system, &us);
     if !after_fence::is_running(system) {
-        if others_fenced || !stalled_writes::abandoned(system, &drbd).is_empty() {
+        if others_fenced || !stalls::abandoned(system, &drbd).is_empty() {
             after_fence::spawn(context)?;
         } else {
             fences::save(system, &[])?;

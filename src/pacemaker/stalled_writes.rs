@@ -1,44 +1,24 @@
 //! Lets the domUs go on whose writes DRBD's handler has left suspended.
 //!
 //! The handler gives up after some minutes, and DRBD does not run it again. The answer may have
-//! become clear since: the peer is fenced after all, or is back without DRBD's link.
+//! become clear since, as when the peer is back without DRBD's link.
 
 use super::handler;
-use crate::core::cluster::status::ClusterStatus;
 use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::names::unique;
-use crate::host::act::stalls::{self, Stall};
+use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
-use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::observe::inspect::drbd_state;
 use crate::host::peers;
-use crate::system::System;
 
-/// The stalls for which no handler is at work.
-pub(super) fn abandoned<'a>(system: &dyn System, drbd: &'a DrbdState) -> Vec<Stall<'a>> {
-    let mut stalls = stalls::find(drbd);
-    stalls.retain(|stall| !stall.has_handler(system));
-    stalls
-}
-
-/// Ends the stalls that wait only for fenced hosts. That takes no time.
-pub(super) fn resume_after_fences(system: &dyn System, us: &HostName, status: &ClusterStatus) {
-    for stall in abandoned(system, &drbd_state(system, us)) {
-        if stall.waits_only_for_dead(status, &[])
-            && let Err(why) = stall.end(system, us, status)
-        {
-            system.log(&why.english());
-        }
-    }
-}
-
-/// Decides on the other stalls as the handler would, which can take half a minute for each.
+/// Decides on each stall as the handler would, which can take half a minute for each.
 pub(super) fn decide_again(context: Context<'_>, us: &HostName) -> Result<(), Message> {
     let system = context.system;
     let drbd = drbd_state(system, us);
-    let stalls = abandoned(system, &drbd);
+    let stalls = stalls::abandoned(system, &drbd);
     // A silent peer whose fence is open would cost a timeout for each disk, and hold up what has to
     // follow that fence.
     let links = stalls.iter().flat_map(|stall| &stall.lost_links);

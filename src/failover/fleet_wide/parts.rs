@@ -17,10 +17,12 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Part, Reader, Work};
 use crate::failover::overlooked;
+use crate::failover::views;
 use crate::failover::whole_host::{self, ask, declaration, select, workers};
-use crate::failover::{tell_cluster, views};
 use crate::fleet;
+use crate::host::act::stalls;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status::own_cluster;
 use crate::host::observe::{hostname, inspect};
 use crate::msg;
 use crate::system::{To, WorkerEvent};
@@ -60,11 +62,7 @@ pub(in crate::failover) fn run_part(
     result: &mut FailoverResult,
 ) -> CommandResult<()> {
     if let Part::Share(domus) = part {
-        // The failover of each domU makes all checks itself.
-        let us = hostname::host(context.system)?;
-        let replicas = inspect::drbd_state(context.system, &us).replicas;
-        result.merge(workers::run_failovers(context, job, &us, &replicas, domus));
-        return Ok(());
+        return start_share(context, job, domus, result);
     }
     // The other parts do not take the caller's word either.
     let host_state = whole_host::inspect_with_copies(context)?;
@@ -81,6 +79,25 @@ pub(in crate::failover) fn run_part(
     declaration::declare_and_repair(context, job, fleet, &selection.declaration, result);
     crate::failover::warn_of_maintenance(context);
     overlooked::report_broken_configs(context, job, host_state.to_cache(), result);
+    Ok(())
+}
+
+/// The failover of each domU makes all checks itself.
+fn start_share(
+    context: Context<'_>,
+    job: &Job,
+    domus: &[DomuName],
+    result: &mut FailoverResult,
+) -> CommandResult<()> {
+    let system = context.system;
+    let us = hostname::host(system)?;
+    let drbd = inspect::drbd_state(system, &us);
+    // The coordinator may have heard of the fence before this host has.
+    if !job.is_dry_run {
+        stalls::end_after_fences(system, &us, &drbd);
+    }
+    let replicas = &drbd.replicas;
+    result.merge(workers::run_failovers(context, job, &us, replicas, domus));
     Ok(())
 }
 
@@ -187,8 +204,7 @@ impl PartRunner<'_> {
         if job.is_dry_run || job.is_unattended() {
             return;
         }
-        let mut must_tell =
-            !job.except.is_empty() && tell_cluster::own_cluster(context.system).is_none();
+        let mut must_tell = !job.except.is_empty() && own_cluster(context.system).is_none();
         let mut hosts = Vec::new();
         for there in &self.fleet.inventories()[1..] {
             let (host, is_stalled) = (&there.host, there.has_stall_by(dead));

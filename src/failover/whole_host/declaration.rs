@@ -23,7 +23,7 @@ use crate::msg;
 use std::slice;
 
 /// What a typed `failover ALL` does as soon as it is accepted, before any start. `dead` are the
-/// hosts that show no sign of life. After a fence, each host has ended its stalls by itself.
+/// hosts that show no sign of life. After a fence, each host ends its stalls by itself.
 pub(crate) fn prepare(
     context: Context<'_>,
     job: &Job,

@@ -11,6 +11,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host};
 use crate::drbd;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 
@@ -40,6 +41,32 @@ pub(crate) fn find(drbd: &DrbdState) -> Vec<Stall<'_>> {
         }
     }
     stalls
+}
+
+/// The stalls for which no handler is at work.
+pub(crate) fn abandoned<'a>(system: &dyn System, drbd: &'a DrbdState) -> Vec<Stall<'a>> {
+    let mut stalls = find(drbd);
+    stalls.retain(|stall| !stall.has_handler(system));
+    stalls
+}
+
+/// Ends the abandoned stalls that wait only for hosts that our cluster has fenced. That takes no
+/// time, so it comes before any start.
+pub(crate) fn end_after_fences(system: &dyn System, us: &HostName, drbd: &DrbdState) {
+    let stalls = abandoned(system, drbd);
+    if stalls.is_empty() {
+        return;
+    }
+    let Some(status) = cluster_status::own_cluster(system) else {
+        return;
+    };
+    for stall in stalls {
+        if stall.waits_only_for_dead(&status, &[])
+            && let Err(why) = stall.end(system, us, &status)
+        {
+            system.log(&why.english());
+        }
+    }
 }
 
 impl Stall<'_> {

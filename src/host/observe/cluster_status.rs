@@ -31,6 +31,12 @@ pub(crate) fn status(system: &dyn System) -> Option<ClusterStatus> {
     parse(&crm_mon(system).ok()?)
 }
 
+/// `None`: our cluster is not set up here, or does not run here.
+pub(crate) fn own_cluster(system: &dyn System) -> Option<ClusterStatus> {
+    our_config(system)?;
+    status(system)
+}
+
 /// What the cluster proves about a host.
 pub(crate) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
     match crm_mon(system) {
