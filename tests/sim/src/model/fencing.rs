@@ -66,7 +66,12 @@ impl Fleet {
     pub(crate) fn resume(&mut self, host: &str, resource: &str, peer: &str) {
         let link = self.link_mut(host, resource, peer);
         if link.is_some_and(|link| std::mem::take(&mut link.suspended)) {
-            self.log(format!("{host}: {resource} writes again"));
+            let replica = self.replica(host, resource);
+            if replica.is_some_and(|replica| !replica.openers.is_empty()) {
+                self.log(format!("{host}: the guest on {resource} writes again"));
+            } else {
+                self.log(format!("{host}: {resource} is no longer suspended"));
+            }
             self.write_without_peer(host, resource, peer);
         }
     }
