@@ -100,6 +100,19 @@ impl RememberedFleet {
         hosts.split_off(1)
     }
 
+    /// The peers of these hosts, without those that are `known`.
+    pub(crate) fn hosts_behind(&self, hosts: &[HostName], known: &[HostName]) -> Vec<HostName> {
+        let mut behind = Vec::new();
+        for record in hosts.iter().flat_map(|host| self.records_of(host)) {
+            for peer in &record.peers {
+                if !has_host(known, peer) && known.len() + behind.len() < MAX_HOSTS {
+                    add_host(&mut behind, peer);
+                }
+            }
+        }
+        behind
+    }
+
     /// Drops the records of the hosts that no host of the fleet names any more.
     pub(crate) fn forget_retired_hosts(&mut self, us: &HostName) {
         let others = self.other_hosts(us);
@@ -171,6 +184,15 @@ mod tests {
         fleet.forget_retired_hosts(&host("a"));
         assert_eq!(fleet.other_hosts(&host("a")), [host("b")]);
         assert!(fleet.domus_on(&host("c")).is_empty());
+    }
+
+    #[test]
+    fn only_the_next_unknown_hosts_are_behind_a_host() {
+        let behind = |hosts, known| chain().hosts_behind(&names(hosts), &names(known));
+        assert_eq!(behind("b", "a b"), [host("c")]);
+        assert_eq!(behind("c", "a b c"), [host("d")]);
+        assert!(behind("d", "a b c d").is_empty());
+        assert!(behind("b", "a b c").is_empty());
     }
 
     #[test]

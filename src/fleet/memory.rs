@@ -3,14 +3,15 @@
 
 use std::collections::HashSet;
 
-use crate::core::fleet::Fleet;
-use crate::core::inventory::ConfigSummary;
-use crate::core::names::DomuName;
+use crate::core::drbd::links::resource_connected_to;
+use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
+use crate::core::names::{DomuName, HostName};
 use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
+use crate::host::peers::Peers;
 use crate::host::store::{maintenance, remembered_fleet};
 use crate::system::System;
 
@@ -35,11 +36,45 @@ pub(crate) fn remember_this_host(
     })
 }
 
+/// The records travel with the lists, from peer to peer, so an absent peer may cut the fleet in
+/// two. This asks its other peers instead, and those of each that fails to answer too.
+pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) {
+    let (us, drbd) = (&host_state.host, &host_state.drbd);
+    let mut known = inventory::peers(host_state);
+    let mut absent = known.clone();
+    absent
+        .retain(|peer| resource_connected_to(&drbd.replicas, &drbd.conf.resources, peer).is_none());
+    known.push(us.clone());
+
+    let remembered = remembered_fleet::read(system);
+    let mut peers = Peers::new(system, us);
+    let (all_domus, to_probe) = ([InventoryScope::default()], []);
+    loop {
+        let behind = remembered.hosts_behind(&absent, &known);
+        if behind.is_empty() {
+            return;
+        }
+        absent.clear();
+        for (host, answer) in peers.inventories(system, &behind, &all_domus, &to_probe) {
+            match answer {
+                Ok(inventory) => {
+                    remember_answers(system, us, &[&inventory]);
+                }
+                Err(_) => absent.push(host),
+            }
+        }
+        known.extend(behind);
+    }
+}
+
 /// Notes what the hosts have answered when they were asked about all their domUs.
-pub(super) fn remember_answers(system: &dyn System, fleet: &mut Fleet) {
-    let inventories = fleet.inventories();
-    let remembered = remembered_fleet::update(system, &fleet.here.host, |remembered| {
-        for inventory in &inventories {
+pub(super) fn remember_answers(
+    system: &dyn System,
+    us: &HostName,
+    inventories: &[&Inventory],
+) -> RememberedFleet {
+    remembered_fleet::update(system, us, |remembered| {
+        for inventory in inventories {
             remembered.merge(&inventory.remembered);
         }
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
@@ -51,8 +86,7 @@ pub(super) fn remember_answers(system: &dyn System, fleet: &mut Fleet) {
             remembered.note(&inventory.host, inventory.peers.clone(), domus);
             remembered.note_maintenance(&inventory.host, inventory.maintenance.clone());
         }
-    });
-    fleet.here.remembered = remembered;
+    })
 }
 
 /// The domUs on DRBD that a host runs, or has sent away. The host that has received one may die

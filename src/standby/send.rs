@@ -81,22 +81,36 @@ pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     domu_lists::note_sync_failure(context.system, None)
 }
 
-/// The work of a sync. Besides building and sending the list, it does two chores that need the same
-/// inspection: it ends declarations of dead hosts, and looks after the copies of configs here.
+/// The work of a sync. Its inspection also ends declarations of dead hosts.
 fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     let system = context.system;
     // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {
         return Ok(());
     }
-    let _lock = domu_lists::lock_own(system)?;
+    let lock = domu_lists::lock_own(system)?;
     let host_state = inspect_host(context)?;
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
     }
+    send_own_list(system, &host_state, cause)?;
+    // What follows may wait for silent hosts, which must hold up no command.
+    drop(lock);
+    if *cause == SyncCause::Timer {
+        memory::ask_past_absent_peers(system, &host_state);
+    }
+    Ok(())
+}
+
+/// Builds the list and sends it. On the way it looks after the copies of configs here.
+fn send_own_list(
+    system: &dyn System,
+    host_state: &HostState,
+    cause: &SyncCause,
+) -> Result<(), Message> {
     let mut own = domu_lists::read_own(system);
-    let standbys = connected_standbys(&host_state);
+    let standbys = connected_standbys(host_state);
     // Forget what was sent to a host that is disconnected, so that it gets the list again when it
     // is back.
     own.deliveries.retain(|host, _| standbys.contains(host));
@@ -104,16 +118,16 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
         return domu_lists::save_own(system, &own);
     }
     end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
-    let (list, texts) = own_list::build(system, &host_state, &own.list)?;
+    let (list, texts) = own_list::build(system, host_state, &own.list)?;
     own.list = list;
     // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide
     // those of the domUs whose home it has become.
-    copies::make_missing(system, &host_state);
-    copies::hide_replaced(system, &host_state, &own.list)?;
+    copies::make_missing(system, host_state);
+    copies::hide_replaced(system, host_state, &own.list)?;
     // The list is saved before it is sent, so that no standby gets a config that this host could
     // forget in a crash.
     domu_lists::save_own(system, &own)?;
-    deliver(system, &host_state, &standbys, &mut own, &texts, cause)?;
+    deliver(system, host_state, &standbys, &mut own, &texts, cause)?;
     // Now `own` also has the results of the deliveries.
     domu_lists::save_own(system, &own)
 }

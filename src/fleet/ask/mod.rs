@@ -171,7 +171,8 @@ pub(crate) fn ask_with_optional_hosts(
     fleet.probe_results = peers.probe_results;
     declarations::end_for_responding_hosts(system, &mut fleet);
     if request.scopes.iter().all(|scope| scope.domus.is_empty()) {
-        memory::remember_answers(system, &mut fleet);
+        fleet.here.remembered =
+            memory::remember_answers(system, &fleet.here.host, &fleet.inventories());
         // Only an old record may have named it, which the answers have just corrected.
         let mut still_named = fleet.here.remembered.other_hosts(&fleet.here.host);
         still_named.extend_from_slice(optional_hosts);
