@@ -37,7 +37,8 @@ pub(super) const ACTION: &str = "after-fence";
 
 const LOCK: &str = "after-fence";
 
-/// How long a process waits for an earlier one, as after a second death.
+/// How long a process waits for an earlier one, as after a second death. Two failovers at once
+/// would plan with the same free memory, and only one could share its signs of life.
 const LOCK_WAIT: Duration = Duration::from_secs(600);
 
 pub(super) fn is_running(system: &dyn System) -> bool {
@@ -54,12 +55,15 @@ pub(super) fn spawn(context: Context<'_>) -> Result<(), Message> {
 pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     let system = context.system;
     let us = hostname::host(system)?;
+    // This does not wait for the failover of an earlier death, nor for anything that can fail.
+    stalls::end_after_fences(system, &us, &drbd_state(system, &us));
     let lock = brief_lock(system, LOCK, "the cluster's failover", LOCK_WAIT);
     let _lock = lock.map_err(|why| Message::plain(why.to_string()))?;
 
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
     let mut records = current_records(system, &us, &status)?;
-    stalls::end_after_fences(system, &us, &drbd_state(system, &us));
+    // A failover that keeps failing, perhaps slowly, must not hold up that of a later death.
+    records.sort_by_key(|record| record.failed_attempts);
     let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
     for index in 0..records.len() {
         if is_our_turn(system, &status, &records[index], is_coordinator) {
@@ -67,7 +71,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
             log_error(system, fences::save(system, &records));
         }
     }
-    log_error(system, stalled_writes::decide_again(context, &us));
+    stalled_writes::decide_again(context, &us);
     for record in &records {
         if shows_life(system, &us, record) {
             end_fence(system, &record.host)?;

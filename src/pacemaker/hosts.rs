@@ -77,12 +77,16 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = drbd_state(system, &us);
-    if !after_fence::is_running(system) {
-        if others_fenced || !stalls::abandoned(system, &drbd).is_empty() {
+    let stalls = stalls::abandoned(system, &drbd);
+    if after_fence::is_running(system) {
+        // That process may be busy for minutes with an earlier death.
+        if stalls.iter().any(|it| it.waits_only_for_dead(&status, &[])) {
             after_fence::spawn(context)?;
-        } else {
-            fences::save(system, &[])?;
         }
+    } else if others_fenced || !stalls.is_empty() {
+        after_fence::spawn(context)?;
+    } else {
+        fences::save(system, &[])?;
     }
 
     switches::monitor(context, &us, &status);

@@ -5,7 +5,6 @@
 
 use super::handler;
 use crate::core::fencing::{ClusterView, PeerInCluster};
-use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::names::unique;
 use crate::host::act::stalls;
@@ -15,7 +14,7 @@ use crate::host::observe::inspect::drbd_state;
 use crate::host::peers;
 
 /// Decides on each stall as the handler would, which can take half a minute for each.
-pub(super) fn decide_again(context: Context<'_>, us: &HostName) -> Result<(), Message> {
+pub(super) fn decide_again(context: Context<'_>, us: &HostName) {
     let system = context.system;
     let drbd = drbd_state(system, us);
     let stalls = stalls::abandoned(system, &drbd);
@@ -39,12 +38,10 @@ pub(super) fn decide_again(context: Context<'_>, us: &HostName) -> Result<(), Me
             .iter()
             .all(|link| link.host().is_some_and(may_go_on_without))
         {
-            stall.end(
-                system,
-                us,
-                &cluster_status::status(system).unwrap_or_default(),
-            )?;
+            let status = cluster_status::status(system).unwrap_or_default();
+            if let Err(why) = stall.end(system, us, &status) {
+                system.log(&why.english());
+            }
         }
     }
-    Ok(())
 }
