@@ -31,7 +31,7 @@ struct RememberedHost {
     serial: u32,
     /// The hosts that its table, its state file and its drbd.conf name.
     peers: Vec<HostName>,
-    /// The domUs on DRBD that it was running, or had sent away.
+    /// The domUs on DRBD that it was running, was waiting to start, or had sent away.
     domus: Vec<DomuName>,
     /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -139,7 +139,7 @@ impl RememberedFleet {
         Some(host)
     }
 
-    /// The domUs that the host was running or had sent away when it was last seen.
+    /// The domUs of the host when it was last seen.
     pub(crate) fn domus_on(&self, host: &HostName) -> Vec<DomuName> {
         self.records_of(host)
             .flat_map(|record| record.domus.clone())

@@ -6,6 +6,7 @@
 
 use super::report::commands::failover_all_for;
 use super::report::{report_left_off, report_not_tried, report_problem};
+use super::whole_host::OrphanSelection;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
@@ -31,23 +32,29 @@ use crate::system::To;
 use std::cell::LazyCell;
 
 /// Prints all reports of this module but [`report_broken_configs`], which follows after the starts.
-/// `known` has the domUs that the failover has chosen from: those of the fleet, without those of
-/// `--except`.
 pub(super) fn report_overlooked_domus(
     context: Context<'_>,
     job: &Job,
-    fleet: &Fleet,
-    known: &[Domu<'_>],
+    selection: &OrphanSelection<'_>,
     result: &mut FailoverResult,
 ) {
-    let dead = job.failed_hosts();
+    let (fleet, dead) = (selection.fleet, job.failed_hosts());
+    // The domUs that the failover has chosen from.
+    let known = &selection.domus;
     report_incomplete_answers(context, fleet, dead, result);
     report_down_resources(context, job, fleet, dead, known, result);
-    report_unfinished_disks(context, job, fleet, known, result);
+    let unfinished = report_unfinished_disks(context, job, fleet, known, result);
     report_floating_peers(context, dead, known, result);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, fleet, &job.dead, known);
+    for domu in &selection.without_config {
+        if !unfinished.contains(&domu) {
+            let why = msg!("no host that answers has its config and disks");
+            let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+            report_not_tried(context, To::Err, [domu], text.into(), result);
+        }
+    }
 }
 
 /// The failover could judge them by a disk that is up, or the operator has excepted them.
@@ -58,15 +65,17 @@ fn domus_without_need_of_report<'a>(job: &'a Job, known: &'a [Domu<'_>]) -> Vec<
     judged.map(|domu| &domu.name).chain(&job.except).collect()
 }
 
-/// Reports the domUs whose old standby has left, and whose new one does not know them yet.
-fn report_unfinished_disks(
+/// Reports and returns the domUs whose old standby has left, and whose new one does not know them
+/// yet.
+fn report_unfinished_disks<'a>(
     context: Context<'_>,
     job: &Job,
-    fleet: &Fleet,
+    fleet: &'a Fleet,
     known: &[Domu<'_>],
     result: &mut FailoverResult,
-) {
-    let mut handled = domus_without_need_of_report(job, known);
+) -> Vec<&'a DomuName> {
+    let handled = domus_without_need_of_report(job, known);
+    let mut reported = Vec::new();
     for disk in fleet
         .inventories()
         .into_iter()
@@ -77,8 +86,8 @@ fn report_unfinished_disks(
             .iter()
             .any(|site| has_host(job.failed_hosts(), &site.host));
         for domu in &disk.domus {
-            if needs_dead_host && !handled.contains(&domu) {
-                handled.push(domu);
+            if needs_dead_host && !handled.contains(&domu) && !reported.contains(&domu) {
+                reported.push(domu);
                 let why = msg!("the work on these disks is not finished: {}", disk.resource);
                 let text = msg!("{} may be down, and cannot be started: {}", domu, why);
                 let note = Note::new(text, [OwnCommand::Disks.as_see()]);
@@ -86,6 +95,7 @@ fn report_unfinished_disks(
             }
         }
     }
+    reported
 }
 
 /// Reports each domU that has a resource with a dead host, if that resource is down on a host that

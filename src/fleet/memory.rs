@@ -12,7 +12,7 @@ use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::Peers;
-use crate::host::store::{maintenance, remembered_fleet};
+use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
 use crate::system::System;
 
 /// Takes the records that a peer has `told`, and then corrects that of this host.
@@ -25,10 +25,12 @@ pub(crate) fn remember_this_host(
         remembered.merge(told);
         // Without drbd.conf this host would seem to have no peers.
         if host_state.drbd.read_errors.is_empty() {
+            let configs = host_state.all_configs(system);
             let domus = domus_to_miss(
-                host_state.all_configs(system),
+                configs,
                 &host_state.domains,
                 &host_state.status_file.state_entries,
+                &inventory::domus_awaiting_autostart(system, configs),
             );
             remembered.note(&host_state.host, inventory::peers(host_state), domus);
             remembered.note_maintenance(&host_state.host, maintenance::description(system));
@@ -36,34 +38,42 @@ pub(crate) fn remember_this_host(
     })
 }
 
-/// The records travel with the lists, from peer to peer, so an absent peer may cut the fleet in
-/// two. This asks its other peers instead, and those of each that fails to answer too.
+/// The records travel with the lists, and those only along DRBD's connections. So this asks each
+/// peer whose lists have stopped coming, and the peers of each host that gives no answer.
 pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) {
     let (us, drbd) = (&host_state.host, &host_state.drbd);
+    let remembered = remembered_fleet::read(system);
+    // In a pair, the peer has no domU that this host does not know.
+    if remembered.other_hosts(us).len() < 2 {
+        return;
+    }
+    let is_absent = |host: &HostName| {
+        drbd.conf.resources.iter().any(|it| it.has_host(host))
+            && resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none()
+    };
+    let senders = host_state.received_lists(system).keys();
+    let mut next: Vec<HostName> = senders.filter(|host| is_absent(host)).cloned().collect();
     let mut known = inventory::peers(host_state);
-    let mut absent = known.clone();
-    absent
-        .retain(|peer| resource_connected_to(&drbd.replicas, &drbd.conf.resources, peer).is_none());
     known.push(us.clone());
 
-    let remembered = remembered_fleet::read(system);
     let mut peers = Peers::new(system, us);
+    let declared = dead_hosts::read(system);
     let (all_domus, to_probe) = ([InventoryScope::default()], []);
-    loop {
-        let behind = remembered.hosts_behind(&absent, &known);
-        if behind.is_empty() {
-            return;
-        }
-        absent.clear();
-        for (host, answer) in peers.inventories(system, &behind, &all_domus, &to_probe) {
+    while !next.is_empty() {
+        // A host that counts as dead would only cost a timeout each minute.
+        let (mut unanswered, to_ask): (Vec<_>, Vec<_>) = next
+            .into_iter()
+            .partition(|host| declared.iter().any(|dead| dead.host.same_host(host)));
+        for (host, answer) in peers.inventories(system, &to_ask, &all_domus, &to_probe) {
             match answer {
                 Ok(inventory) => {
                     remember_answers(system, us, &[&inventory]);
                 }
-                Err(_) => absent.push(host),
+                Err(_) => unanswered.push(host),
             }
         }
-        known.extend(behind);
+        next = remembered.hosts_behind(&unanswered, &known);
+        known.extend_from_slice(&next);
     }
 }
 
@@ -82,6 +92,7 @@ pub(super) fn remember_answers(
                 &inventory.configs,
                 &inventory.domains,
                 &inventory.state_entries,
+                &inventory.awaiting_autostart,
             );
             remembered.note(&inventory.host, inventory.peers.clone(), domus);
             remembered.note_maintenance(&inventory.host, inventory.maintenance.clone());
@@ -89,18 +100,20 @@ pub(super) fn remember_answers(
     })
 }
 
-/// The domUs on DRBD that a host runs, or has sent away. The host that has received one may die
-/// before it has told anybody.
+/// The domUs on DRBD that a host runs, waits to start after its boot, or has sent away. The host
+/// that has received one may die before it has told anybody.
 fn domus_to_miss(
     configs: &[ConfigSummary],
     domains: &[Domain],
     entries: &[StateEntry],
+    awaiting_autostart: &[DomuName],
 ) -> Vec<DomuName> {
     let mut running: HashSet<&str> = domains.iter().map(|domain| domain.name.as_str()).collect();
     let away = entries
         .iter()
         .filter(|entry| entry.state == MigrationState::Away);
     running.extend(away.map(|entry| entry.domu.as_str()));
+    running.extend(awaiting_autostart.iter().map(DomuName::as_str));
     configs
         .iter()
         .filter(|config| config.all_resources().next().is_some())

@@ -110,7 +110,7 @@ fn send_own_list(
     cause: &SyncCause,
 ) -> Result<(), Message> {
     let mut own = domu_lists::read_own(system);
-    let standbys = connected_standbys(host_state);
+    let standbys = connected_standbys(system, host_state);
     // Forget what was sent to a host that is disconnected, so that it gets the list again when it
     // is back.
     own.deliveries.retain(|host, _| standbys.contains(host));
@@ -133,15 +133,24 @@ fn send_own_list(
 }
 
 /// The hosts to send the list to.
-fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
+fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostName> {
     let drbd = &host_state.drbd;
     let mut hosts = Vec::new();
     let mut is_any_connected = false;
-    // The hosts with a disk to which DRBD is connected.
+    // The hosts with a disk to which DRBD is connected. A tiebreaker gets no domU, but if it sends
+    // lists itself, it is a member of the fleet and needs to hear of the others.
+    let sends_lists = |host: &&HostName| {
+        let mut senders = host_state.received_lists(system).keys();
+        senders.any(|sender| sender.same_host(host))
+    };
     for replica in &drbd.replicas {
         for link in links(replica, drbd.configured_resource(&replica.resource)) {
             is_any_connected |= link.is_connected();
-            if let Some(host) = link.connected_host_with_disk() {
+            let member = link
+                .host()
+                .filter(|_| link.is_connected())
+                .filter(sends_lists);
+            if let Some(host) = link.connected_host_with_disk().or(member) {
                 add_host(&mut hosts, host_name_in_table(host_state, host));
             }
         }

@@ -46,6 +46,8 @@ pub(super) fn run(
     rehearsal::add_to_report(report, &rehearsal, &fleet);
     if named.is_empty() {
         add_hosts_not_included(report, &fleet, args.host.as_ref());
+        report
+            .add_unseen_outages(fleet.unseen_outages(|host| is_selected(host, args.host.as_ref())));
         let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
             Subject::Host(host) => is_selected(host, args.host.as_ref()),
             _ => true,

@@ -58,8 +58,10 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
 /// be down although no problem says so. A person sees that in the table, but monitoring does not.
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let is_unreachable = |outage: &&Diagnostic| {
-        let domu = outage.subject.domu();
-        domu.and_then(|name| report.state_of(name.as_str())) == Some(&DomuState::Unreachable)
+        matches!(
+            report.state_of_subject(outage),
+            None | Some(DomuState::Unreachable)
+        )
     };
     let (unreachable_outages, other_outages): (Vec<_>, Vec<_>) =
         report.outages.iter().partition(is_unreachable);

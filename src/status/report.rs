@@ -181,6 +181,17 @@ impl ProblemReport {
         }
     }
 
+    /// Adds those of the outages that are not about a domU of the table.
+    pub(super) fn add_unseen_outages(&mut self, mut outages: Vec<Diagnostic>) {
+        outages.retain(|outage| self.state_of_subject(outage).is_none());
+        self.outages.append(&mut outages);
+    }
+
+    /// `None`: it is not about a domU of the table.
+    pub(super) fn state_of_subject(&self, diagnostic: &Diagnostic) -> Option<&DomuState> {
+        self.state_of(diagnostic.subject.domu()?.as_str())
+    }
+
     /// The state of a domU. `None`: no domU of the table has this name.
     pub(super) fn state_of(&self, name: &str) -> Option<&DomuState> {
         let domu = self.domus.iter().find(|domu| domu.name == *name)?;

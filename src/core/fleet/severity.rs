@@ -2,13 +2,16 @@
 //! one is: a warning, critical, or unknown.
 
 use super::drbd_column::DrbdHealth;
+use super::hosts::{Fleet, HostAnswer, NoAnswer};
 use super::location::Domu;
 use super::problem::{DomuProblem, LinkFix, Problem};
 use super::state_column::DomuState;
 use crate::core::advice::Note;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
+
+const HOST_UNREACHABLE: &str = "host unreachable";
 
 impl DomuState {
     /// Whether the domU does not run, or nothing shows that it does. A domU that `stop` has
@@ -64,6 +67,32 @@ impl Problem {
     }
 }
 
+fn outage(domu: &DomuName, what: &str) -> Diagnostic {
+    Diagnostic::new(domu, Severity::Critical, Note::from(Message::plain(what)))
+}
+
+impl Fleet {
+    /// The outages of the domUs that only hosts without a sign of life have, so that no table shows
+    /// them. `counts` selects those hosts.
+    pub(crate) fn unseen_outages(&self, counts: impl Fn(&HostName) -> bool) -> Vec<Diagnostic> {
+        let mut silent = Vec::new();
+        for HostAnswer { host, answer } in self.others.iter().chain(&self.unrelated_hosts) {
+            if answer.as_ref().is_err_and(NoAnswer::is_silence)
+                && !self.has_answered(host)
+                && self.sign_of_life(host).is_none()
+                && counts(host)
+            {
+                silent.push(host.clone());
+            }
+        }
+        let domus = self.wanted_domus_without_config(&silent);
+        domus
+            .iter()
+            .map(|domu| outage(domu, HOST_UNREACHABLE))
+            .collect()
+    }
+}
+
 impl DomuProblem {
     /// The problem as a [`Diagnostic`]. `state` is that of its domU, and `reader` is the host on
     /// which it is printed.
@@ -95,15 +124,13 @@ impl Domu<'_> {
     /// Only two states get one. The others in which a domU may be down, such as `Halted` and
     /// `Interrupted`, are left to the rules of `problems`.
     pub(crate) fn unreported_outage(&self) -> Option<Diagnostic> {
-        let what = match self.state() {
+        match self.state() {
             // If beta does not answer, that is reported once, for beta, and names none of its
             // domUs. This arm adds a diagnostic for each domU that is or may be there.
-            DomuState::Unreachable => "host unreachable",
-            DomuState::Stopped if self.is_stop_hidden() => "stopped",
-            _ => return None,
-        };
-        let note = Note::from(Message::plain(what));
-        Some(Diagnostic::new(&self.name, Severity::Critical, note))
+            DomuState::Unreachable => Some(outage(&self.name, HOST_UNREACHABLE)),
+            DomuState::Stopped if self.is_stop_hidden() => Some(outage(&self.name, "stopped")),
+            _ => None,
+        }
     }
 
     /// For a stopped domU: whether other trouble keeps the stop from being reported as a problem.

@@ -146,12 +146,7 @@ pub(super) fn report_findings(
     if !stalled.is_empty() {
         context.out(msg!("Stalled, and will go on: {}", join(stalled, ", ")));
     }
-    overlooked::report_overlooked_domus(context, job, fleet, &selection.domus, result);
-    for domu in &selection.without_config {
-        let why = msg!("no host that answers has its config");
-        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
-        report_not_tried(context, To::Err, [domu], text.into(), result);
-    }
+    overlooked::report_overlooked_domus(context, job, selection, result);
 }
 
 /// Names the domUs that `xen-migrate stop` has turned off.

@@ -228,7 +228,7 @@ impl<'a> MissingHosts<'a> {
             return None;
         }
         Some(Advice::Do(msg!(
-            "These were running there, and no host that answers has their config: {}",
+            "These were running there, and no host that answers has their config and disks: {}",
             join(without_config, ", ")
         )))
     }

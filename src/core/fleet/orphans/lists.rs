@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 impl Fleet {
     /// The domUs that were running on the dead hosts or should run by their lists, and that no survivor could start:
-    /// none has a config, a disk, a domain or a state entry of them, or only those of a namesake.
+    /// none has a config with its disk, a domain or a state entry of them, or only those of a namesake.
     /// Those that are off are left out.
     pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
         let mut wanted = Vec::new();
@@ -59,7 +59,22 @@ impl Domu<'_> {
     }
 
     fn is_unknown_to_survivors(&self) -> bool {
-        !self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !self.is_kept_off()
+        !self.hosts.iter().any(|on_host| self.is_known_on(on_host)) && !self.is_kept_off()
+    }
+
+    /// A config alone does not count: some admins copy all configs to all hosts.
+    fn is_known_on(&self, on_host: &DomuOnHost<'_>) -> bool {
+        let has_resource_of_config = |inventory: &Inventory| {
+            let config = inventory.config(&self.name).into_iter();
+            let mut resources = config.flat_map(|config| config.all_resources());
+            resources.any(|name| inventory.configured.iter().any(|it| it.resource == *name))
+        };
+        !on_host.domains.is_empty()
+            || on_host.state_entry.is_some()
+            || !on_host.disks.is_empty()
+            || self
+                .inventory_for_failover(on_host.host)
+                .is_some_and(has_resource_of_config)
     }
 
     /// What the lists that `host` has received say about starting the domU there. `None` stands for

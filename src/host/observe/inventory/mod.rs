@@ -199,7 +199,10 @@ pub(crate) fn take_inventory(
 }
 
 /// The domUs of these configs that `xen-drbd-auto` is waiting to start.
-fn domus_awaiting_autostart(system: &dyn System, configs: &[ConfigSummary]) -> Vec<DomuName> {
+pub(crate) fn domus_awaiting_autostart(
+    system: &dyn System,
+    configs: &[ConfigSummary],
+) -> Vec<DomuName> {
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let awaited: HashSet<&str> = boot_state
         .waiting_domus()
