@@ -47,7 +47,11 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
             }
         }
         _ => {
-            let ran = lab.run(host, words);
+            let mut ran = lab.run(host, words);
+            // A person has agreed to the failover that gave this advice, and agrees again.
+            if words.contains(&"--fleet") && ran.err.contains("Without a terminal, add: --yes") {
+                ran = lab.run(host, &[words, &["--yes"]].concat());
+            }
             return ran.err + &ran.out;
         }
     }

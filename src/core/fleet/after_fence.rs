@@ -127,15 +127,10 @@ impl Fleet {
     }
 
     pub(crate) fn domus_stalled_by(&self, dead: &HostName) -> Vec<&DomuName> {
-        let mut domus = Vec::new();
-        for inventory in self.inventories() {
-            let stalled = inventory.resources_stalled_by(dead);
-            let configs = inventory.configs.iter();
-            let on_them = configs
-                .filter(|config| config.resources.iter().any(|name| stalled.contains(&name)));
-            domus.extend(on_them.map(|config| &config.domu));
-        }
-        domus
+        let inventories = self.inventories().into_iter();
+        inventories
+            .flat_map(|it| it.domus_stalled_by(dead))
+            .collect()
     }
 
     pub(super) fn sentence_of_stalled_domus(&self, dead: &HostName) -> Option<Advice> {
@@ -185,6 +180,14 @@ impl Inventory {
             }
         }
         stalled
+    }
+
+    pub(crate) fn domus_stalled_by(&self, dead: &HostName) -> Vec<&DomuName> {
+        let stalled = self.resources_stalled_by(dead);
+        let configs = self.configs.iter();
+        let on_them =
+            configs.filter(|config| config.resources.iter().any(|name| stalled.contains(&name)));
+        on_them.map(|config| &config.domu).collect()
     }
 
     pub(crate) fn has_stall_by(&self, dead: &[HostName]) -> bool {

@@ -31,6 +31,7 @@ use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
+use crate::host::observe::cluster_status::own_cluster;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
@@ -136,17 +137,46 @@ pub(super) fn report_findings(
     for doubt in unique(doubts.map(|(_, doubt)| doubt)) {
         context.warn(doubt);
     }
-    let stalled = unique(
-        selection
-            .declaration
-            .hosts
-            .iter()
-            .flat_map(|host| fleet.domus_stalled_by(host)),
-    );
-    if !stalled.is_empty() {
-        context.out(msg!("Stalled, and will go on: {}", join(stalled, ", ")));
-    }
+    report_stalls(context, job, selection, result);
     overlooked::report_overlooked_domus(context, job, selection, result);
+}
+
+/// Names the stalled domUs. Those on another host go on only with `--fleet`, or if the cluster
+/// tells that host of the death.
+fn report_stalls(
+    context: Context<'_>,
+    job: &Job,
+    selection: &OrphanSelection<'_>,
+    result: &mut FailoverResult,
+) {
+    let (fleet, dead) = (selection.fleet, &selection.declaration.hosts);
+    let is_told_by_cluster = |host: &HostName| {
+        own_cluster(context.system).is_some_and(|status| {
+            status.has_quorum && status.node(host).is_some_and(|node| node.is_watching)
+        })
+    };
+    let mut going_on = Vec::new();
+    for inventory in fleet.inventories() {
+        let host = &inventory.host;
+        let stalled = unique(dead.iter().flat_map(|it| inventory.domus_stalled_by(it)));
+        if stalled.is_empty()
+            || job.is_for_fleet()
+            || *host == fleet.here.host
+            || is_told_by_cluster(host)
+        {
+            going_on.extend(stalled);
+        } else {
+            let text = msg!("These stay stalled on {}: {}", host, join(stalled, ", "));
+            let advice = failover_all_for(job, fleet, host);
+            report_problem(context, Note::new(text, [advice]), result);
+        }
+    }
+    if !going_on.is_empty() {
+        context.out(msg!(
+            "Stalled, and will go on: {}",
+            join(unique(going_on), ", ")
+        ));
+    }
 }
 
 /// Names the domUs that `xen-migrate stop` has turned off.
