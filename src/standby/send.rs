@@ -184,6 +184,12 @@ fn is_in_drbd_conf(host_state: &HostState, host: &HostName) -> bool {
     resources.iter().any(|resource| resource.has_host(host))
 }
 
+fn is_only_tiebreaker(host_state: &HostState, host: &HostName) -> bool {
+    let resources = host_state.drbd.conf.resources.iter();
+    let mut as_peer = resources.filter_map(|resource| resource.peer_on(host));
+    is_in_drbd_conf(host_state, host) && as_peer.all(|peer| peer.diskless)
+}
+
 /// A transfer that is due.
 struct DueTransfer<'a> {
     peer: RemoteHost<'a>,
@@ -236,6 +242,10 @@ fn deliver(
     for (sent, output) in due.into_iter().zip(outputs) {
         let host = &sent.peer.host;
         let answer = sent.peer.read_list_receipt(output);
+        // A tiebreaker is owed no list, so it is no problem if it stops taking them.
+        if matches!(answer, Ok(Some(_))) && !is_only_tiebreaker(host_state, host) {
+            own.past_recipients.insert(host.clone());
+        }
         let result = handle_answer(system, own, host, answer)?;
         let delivery = Delivery {
             digest: sent.digest,
@@ -250,7 +260,7 @@ fn deliver(
 /// Acts on the answer of `host` to a transfer, and returns the result to save for that delivery.
 fn handle_answer(
     system: &dyn System,
-    own: &mut OwnList,
+    own: &OwnList,
     host: &HostName,
     answer: Result<Option<ListReceipt>, PeerError>,
 ) -> Result<DeliveryResult, Message> {
@@ -261,7 +271,6 @@ fn handle_answer(
             // other part each time. So only the domUs that the whole list lacks are kept.
             let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
             receipt.unmentioned_domus.retain(is_unknown);
-            own.past_recipients.insert(host.clone());
             Ok(DeliveryResult::Received(receipt))
         }
         // The host takes no lists, because it has an older release or `xm`. Then it sends none
