@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::advice::Advice;
 use crate::core::file_error::printable;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::notes::StopMark;
 use crate::msg;
 
 /// The most hosts that are followed. The records of a faulty peer could name any number.
@@ -36,6 +37,9 @@ struct RememberedHost {
     /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<String>,
+    /// For those of `domus` whose last mark there is a `start`, its serial. They drop this too.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    starts: BTreeMap<DomuName, u64>,
 }
 
 impl RememberedFleet {
@@ -66,6 +70,37 @@ impl RememberedFleet {
             record.serial = record.serial.saturating_add(1);
             record.maintenance = maintenance;
         }
+    }
+
+    /// Notes which of the host's domUs were started by a command, by its `marks`.
+    pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
+        let record = self.0.entry(host.clone()).or_default();
+        let mut starts = BTreeMap::new();
+        for domu in &record.domus {
+            if let Some(mark) = marks.get(domu).filter(|mark| !mark.off) {
+                starts.insert(domu.clone(), mark.serial);
+            }
+        }
+        if record.starts != starts {
+            record.serial = record.serial.saturating_add(1);
+            record.starts = starts;
+        }
+    }
+
+    /// Whether the host was last seen with the domU, after a `start` that is newer than this `stop`.
+    pub(crate) fn has_started_since(
+        &self,
+        host: &HostName,
+        domu: &DomuName,
+        stop: &StopMark,
+    ) -> bool {
+        self.records_of(host).any(|record| {
+            record.domus.contains(domu)
+                && record
+                    .starts
+                    .get(domu)
+                    .is_some_and(|serial| *serial > stop.serial)
+        })
     }
 
     /// Tells of the maintenance in which a host was last seen, which may be why it is silent.
@@ -155,6 +190,7 @@ impl RememberedFleet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::status_file::Moment;
 
     fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {
         words
@@ -193,6 +229,20 @@ mod tests {
         assert_eq!(behind("c", "a b c"), [host("d")]);
         assert!(behind("d", "a b c d").is_empty());
         assert!(behind("b", "a b c").is_empty());
+    }
+
+    #[test]
+    fn only_a_later_start_of_a_remembered_domu_outdates_a_stop() {
+        let web: DomuName = "web".parse().unwrap();
+        let mark = |off, at| StopMark::superseding(None, off, Moment(at), "admin", None);
+        let mut fleet = chain();
+        fleet.note_starts(&host("b"), &[(web.clone(), mark(false, 20))].into());
+        assert!(fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
+        assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 20)));
+        assert!(!fleet.has_started_since(&host("c"), &web, &mark(true, 19)));
+
+        fleet.forget_domu(&web);
+        assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
     }
 
     #[test]

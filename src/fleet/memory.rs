@@ -1,17 +1,19 @@
 //! Keeps the remembered fleet up to date: from this host's own state, from the lists that arrive,
 //! and from the answers of other hosts.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::names::{DomuName, HostName};
+use crate::core::notes::Takeover;
 use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::Peers;
+use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
 use crate::system::System;
 
@@ -26,13 +28,16 @@ pub(crate) fn remember_this_host(
         // Without drbd.conf this host would seem to have no peers.
         if host_state.drbd.read_errors.is_empty() {
             let configs = host_state.all_configs(system);
-            let domus = domus_to_miss(
+            let domus = domus_to_miss(&HostDomus {
                 configs,
-                &host_state.domains,
-                &host_state.status_file.state_entries,
-                &inventory::domus_awaiting_autostart(system, configs),
-            );
+                domains: &host_state.domains,
+                state_entries: &host_state.status_file.state_entries,
+                awaiting_autostart: &inventory::domus_awaiting_autostart(system, configs),
+                in_table: host_state.table.entries.iter().map(|it| &it.domu).collect(),
+                taken_over: host_state.takeovers_in_force(system),
+            });
             remembered.note(&host_state.host, inventory::peers(host_state), domus);
+            remembered.note_starts(&host_state.host, &placement::marks(system));
             remembered.note_maintenance(&host_state.host, maintenance::description(system));
         }
     })
@@ -88,36 +93,50 @@ pub(super) fn remember_answers(
             remembered.merge(&inventory.remembered);
         }
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
-            let domus = domus_to_miss(
-                &inventory.configs,
-                &inventory.domains,
-                &inventory.state_entries,
-                &inventory.awaiting_autostart,
-            );
+            let domus = domus_to_miss(&HostDomus {
+                configs: &inventory.configs,
+                domains: &inventory.domains,
+                state_entries: &inventory.state_entries,
+                awaiting_autostart: &inventory.awaiting_autostart,
+                in_table: inventory.table_entries.iter().map(|it| &it.domu).collect(),
+                taken_over: &inventory.taken_over,
+            });
             remembered.note(&inventory.host, inventory.peers.clone(), domus);
+            remembered.note_starts(&inventory.host, &inventory.marks);
             remembered.note_maintenance(&inventory.host, inventory.maintenance.clone());
         }
     })
 }
 
+/// What one host shows of its domUs.
+struct HostDomus<'a> {
+    configs: &'a [ConfigSummary],
+    domains: &'a [Domain],
+    state_entries: &'a [StateEntry],
+    awaiting_autostart: &'a [DomuName],
+    in_table: HashSet<&'a DomuName>,
+    taken_over: &'a BTreeMap<DomuName, Takeover>,
+}
+
 /// The domUs on DRBD that a host runs, waits to start after its boot, or has sent away. The host
 /// that has received one may die before it has told anybody.
-fn domus_to_miss(
-    configs: &[ConfigSummary],
-    domains: &[Domain],
-    entries: &[StateEntry],
-    awaiting_autostart: &[DomuName],
-) -> Vec<DomuName> {
-    let mut running: HashSet<&str> = domains.iter().map(|domain| domain.name.as_str()).collect();
-    let away = entries
-        .iter()
-        .filter(|entry| entry.state == MigrationState::Away);
-    running.extend(away.map(|entry| entry.domu.as_str()));
-    running.extend(awaiting_autostart.iter().map(DomuName::as_str));
-    configs
+fn domus_to_miss(host: &HostDomus<'_>) -> Vec<DomuName> {
+    let mut names: HashSet<&str> = host.domains.iter().map(|it| it.name.as_str()).collect();
+    for entry in host.state_entries {
+        if entry.state == MigrationState::Away || host.awaiting_autostart.contains(&entry.domu) {
+            names.insert(entry.domu.as_str());
+        }
+    }
+    // A standby may wait too, for a domU that it has never run.
+    for domu in host.awaiting_autostart {
+        if host.in_table.contains(domu) || host.taken_over.contains_key(domu) {
+            names.insert(domu.as_str());
+        }
+    }
+    host.configs
         .iter()
         .filter(|config| config.all_resources().next().is_some())
-        .filter(|config| running.contains(config.domu.as_str()))
+        .filter(|config| names.contains(config.domu.as_str()))
         .map(|config| config.domu.clone())
         .collect()
 }

@@ -10,11 +10,12 @@ use super::namesakes::Namesake;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::notes::StopMark;
-use crate::core::placement::{HostRecords, Placement};
+use crate::core::placement::{DesiredState, HostRecords, Placement};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::msg;
 
 /// One domU on all hosts that have answered.
 #[derive(Debug, Clone)]
@@ -47,7 +48,30 @@ impl<'a> Domu<'a> {
             fleet,
         };
         domu.location = domu.locate();
+        if let Some(host) = domu.host_with_later_start().cloned() {
+            let why = msg!("it was started there after the last stop that is known here");
+            domu.placement.desired_state = DesiredState::Unreadable { host, why };
+        }
         domu
+    }
+
+    /// A host that has not answered, and is remembered to have a newer mark than the `stop` of
+    /// those that have. They were away at that `start`.
+    fn host_with_later_start(&self) -> Option<&'a HostName> {
+        let (DesiredState::Off(stop), Location::Unknown(possible_hosts)) =
+            (&self.placement.desired_state, &self.location)
+        else {
+            return None;
+        };
+        let fleet = self.fleet?;
+        let mut unanswered = fleet.unanswered_hosts().map(|(host, _)| host);
+        unanswered.find(|host| {
+            has_host(possible_hosts, host)
+                && fleet
+                    .here
+                    .remembered
+                    .has_started_since(host, &self.name, stop)
+        })
     }
 
     /// The domU as one host sees it.

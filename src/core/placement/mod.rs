@@ -23,6 +23,7 @@ pub(crate) use records::HostRecords;
 pub(crate) use takeover::needed_takeover;
 
 use crate::core::domu_list::ListedDomu;
+use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::notes::{self, StopMark};
 use crate::core::status_file::MigrationState;
@@ -72,10 +73,10 @@ pub enum DesiredState {
     Running,
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
     Off(StopMark),
-    /// A host cannot read its mark, which may be that of a `stop`.
+    /// The mark of a host cannot be read, and may be that of a `stop`.
     Unreadable {
         host: HostName,
-        why: String,
+        why: Message,
     },
 }
 
@@ -238,7 +239,7 @@ fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Des
         if let Some(why) = records.notes_read_error {
             return DesiredState::Unreadable {
                 host: records.host.clone(),
-                why: why.to_string(),
+                why: Message::plain(why),
             };
         }
     }

@@ -144,10 +144,10 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
             is_stopped_on_purpose: true,
         })),
         DesiredState::Running => None,
-        DesiredState::Unreadable { why, .. } => {
-            let why = Message::plain(why.clone());
-            Some(Decision::Wait(note_with_start_advice(why, facts.domu)))
-        }
+        DesiredState::Unreadable { why, .. } => Some(Decision::Wait(note_with_start_advice(
+            why.clone(),
+            facts.domu,
+        ))),
     }
 }
 

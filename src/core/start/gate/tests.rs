@@ -661,7 +661,7 @@ fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
     let damage = |s: &mut Situation| {
         s.placement.desired_state = DesiredState::Unreadable {
             host: "alpha".parse().unwrap(),
-            why: "damaged".to_string(),
+            why: Message::plain("damaged"),
         };
     };
     expect(damage, "wait", "damaged");
