@@ -53,7 +53,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
         return;
     }
     let is_absent = |host: &HostName| {
-        drbd.conf.resources.iter().any(|it| it.has_host(host))
+        drbd.is_in_conf(host)
             && resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none()
     };
     let senders = host_state.received_lists(system).keys();
@@ -123,13 +123,16 @@ struct HostDomus<'a> {
 fn domus_to_miss(host: &HostDomus<'_>) -> Vec<DomuName> {
     let mut names: HashSet<&str> = host.domains.iter().map(|it| it.name.as_str()).collect();
     for entry in host.state_entries {
-        if entry.state == MigrationState::Away || host.awaiting_autostart.contains(&entry.domu) {
+        if entry.state == MigrationState::Away {
             names.insert(entry.domu.as_str());
         }
     }
     // A standby may wait too, for a domU that it has never run.
     for domu in host.awaiting_autostart {
-        if host.in_table.contains(domu) || host.taken_over.contains_key(domu) {
+        if host.in_table.contains(domu)
+            || host.taken_over.contains_key(domu)
+            || host.state_entries.iter().any(|entry| entry.domu == *domu)
+        {
             names.insert(domu.as_str());
         }
     }

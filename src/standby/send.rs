@@ -158,7 +158,7 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
     // The table may have a host that drbd.conf knows only under another name. Any link may then
     // lead to that host, so it counts as connected while any link is.
     for host in hosts_in_table(host_state) {
-        if is_any_connected && !is_in_drbd_conf(host_state, host) {
+        if is_any_connected && !host_state.drbd.is_in_conf(host) {
             add_host(&mut hosts, host);
         }
     }
@@ -179,15 +179,10 @@ fn host_name_in_table<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a 
         .unwrap_or(host)
 }
 
-fn is_in_drbd_conf(host_state: &HostState, host: &HostName) -> bool {
-    let resources = &host_state.drbd.conf.resources;
-    resources.iter().any(|resource| resource.has_host(host))
-}
-
 fn is_only_tiebreaker(host_state: &HostState, host: &HostName) -> bool {
     let resources = host_state.drbd.conf.resources.iter();
     let mut as_peer = resources.filter_map(|resource| resource.peer_on(host));
-    is_in_drbd_conf(host_state, host) && as_peer.all(|peer| peer.diskless)
+    host_state.drbd.is_in_conf(host) && as_peer.all(|peer| peer.diskless)
 }
 
 /// A transfer that is due.
@@ -296,7 +291,7 @@ fn transfer_for(
 ) -> ListTransfer {
     // If drbd.conf names the host, it tells for which domUs the host has the disks. Otherwise only
     // the table entries tell, and the host may have the disks of further domUs.
-    let are_its_disks_known = is_in_drbd_conf(host_state, host);
+    let are_its_disks_known = host_state.drbd.is_in_conf(host);
     let mut transfer = ListTransfer::default();
     // A standby relies on a list that is kept current, so a list that may lack domUs is not marked
     // as one.

@@ -38,6 +38,7 @@ use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
 use commands::failover_all_for;
 use commands::{failover_advice_if, failover_all_command, failover_command};
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::slice;
 
@@ -150,8 +151,9 @@ fn report_stalls(
     result: &mut FailoverResult,
 ) {
     let (fleet, dead) = (selection.fleet, &selection.declaration.hosts);
+    let cluster = LazyCell::new(|| own_cluster(context.system));
     let is_told_by_cluster = |host: &HostName| {
-        own_cluster(context.system).is_some_and(|status| {
+        cluster.as_ref().is_some_and(|status| {
             status.has_quorum && status.node(host).is_some_and(|node| node.is_watching)
         })
     };

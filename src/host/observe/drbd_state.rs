@@ -181,6 +181,11 @@ impl DrbdState {
         self.conf.resources.iter().find(|c| &c.resource == name)
     }
 
+    pub(crate) fn is_in_conf(&self, host: &HostName) -> bool {
+        let resources = &self.conf.resources;
+        resources.iter().any(|resource| resource.has_host(host))
+    }
+
     /// A resource in the kernel.
     pub(crate) fn kernel_replica(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| r.resource == *name)
