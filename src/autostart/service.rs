@@ -130,21 +130,29 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
 /// Stops the daemon and waits until it has exited. Returns whether one was running.
 pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
-    let mut found = signal_daemon(system, LockSignal::Stop)?;
-    if !found && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
+    let mut daemon = system.lock_holder(autostart_files::DAEMON);
+    if daemon.is_none() && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
         // A `start` is running, and may leave a daemon behind. The lock is taken only to wait until
         // that `start` has ended. Then its daemon can be stopped.
         drop(lock_starts(context, "xen-drbd-auto start")?);
-        found = signal_daemon(system, LockSignal::Stop)?;
+        daemon = system.lock_holder(autostart_files::DAEMON);
     }
-    if !found {
+    let Some(daemon) = daemon else {
+        return Ok(false);
+    };
+    if !signal_daemon(system, LockSignal::Stop)? {
         return Ok(false);
     }
+    // The daemon releases its lock before it writes its last messages.
+    let is_gone = || {
+        system.lock_holder(autostart_files::DAEMON).is_none()
+            && daemon.pid.is_none_or(|pid| system.has_exited(pid))
+    };
     let start = system.clock();
-    while let Some(who) = system.lock_holder(autostart_files::DAEMON) {
+    while !is_gone() {
         // The daemon may be in the middle of a claim, which it finishes or rolls back first.
         if system.clock().saturating_sub(start) > STOP_LIMIT {
-            return Err(failed(msg!("the daemon does not stop: {}", who)));
+            return Err(failed(msg!("the daemon does not stop: {}", daemon)));
         }
         system.sleep_uninterrupted(Duration::from_millis(100));
     }

@@ -260,6 +260,11 @@ pub trait System {
     /// Sends a signal to the holder of a lock. False: the lock is not held.
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool>;
 
+    /// Whether a process that has released its lock has also exited.
+    fn has_exited(&self, _pid: u32) -> bool {
+        true
+    }
+
     // Signals to this process.
 
     /// Whether SIGINT or SIGTERM was received.

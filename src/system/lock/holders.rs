@@ -55,7 +55,7 @@ fn holder_by_text(file: &mut File) -> Option<LockHolder> {
 /// The process that has taken the lock according to the kernel, unless it has exited.
 fn holder_by_kernel(file: &File) -> Option<LockHolder> {
     let pid = pid_in_proc_locks(file)?;
-    if process_state(pid) == LockHolderState::Exited {
+    if has_exited(pid) {
         return None;
     }
     Some(LockHolder {
@@ -97,6 +97,10 @@ fn parse_holder(text: &str) -> Option<(u32, &str, &str)> {
     let (pid, rest) = text.lines().next()?.strip_prefix("pid ")?.split_once(' ')?;
     let (purpose, since) = rest.rsplit_once(" since ")?;
     Some((pid.parse().ok()?, purpose, since))
+}
+
+pub(crate) fn has_exited(pid: u32) -> bool {
+    process_state(pid) == LockHolderState::Exited
 }
 
 /// The state of the process that has taken a lock. A zombie holds no lock any more. A stopped

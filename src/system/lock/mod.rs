@@ -12,7 +12,7 @@
 mod holders;
 mod signaling;
 
-pub(crate) use holders::holder;
+pub(crate) use holders::{has_exited, holder};
 pub(crate) use signaling::send_signal;
 
 use crate::system::files::{self, FileInFolder};

@@ -289,6 +289,10 @@ impl System for RealSystem {
         lock::send_signal(self, lock, what)
     }
 
+    fn has_exited(&self, pid: u32) -> bool {
+        lock::has_exited(pid)
+    }
+
     fn notify_service_manager(&self, state: &str) {
         service::notify(state);
     }

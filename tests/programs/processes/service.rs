@@ -234,6 +234,33 @@ fn a_daemon_outlives_an_upgrade_of_its_program() {
     assert!(!Path::new(&format!("/proc/{pid}/fd/0")).exists());
 }
 
+/// A daemon still writes its last messages after it has released its lock. This stand-in takes a
+/// second for them.
+#[test]
+fn stop_returns_only_when_the_daemon_has_exited() {
+    let hosts = Hosts::pair_8_4();
+    let locks = hosts.folder.root(A).join("run/xen-migrate");
+    std::fs::create_dir_all(&locks).unwrap();
+    let script = "exec 9>xen-drbd-auto-daemon.lock && flock 9 || exit
+        echo \"pid $$ xen-drbd-auto waiting since 2026-01-01T00:00:00Z\" >&9
+        trap 'exec 9>&-; sleep 1; : >last-message; exit' TERM
+        echo ready
+        for _ in $(seq 3000); do sleep 0.1 9>&-; done";
+    let mut daemon = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(&locks)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut said = BufReader::new(daemon.stdout.take().unwrap()).lines();
+    assert_eq!(said.next().unwrap().unwrap(), "ready");
+
+    let said = hosts.ends(A, "xen-drbd-auto stop", 0);
+    let has_ended = locks.join("last-message").exists();
+    daemon.wait().unwrap();
+    assert!(has_ended, "{said}");
+}
+
 /// `migrate ALL` starts its own executable for each domU, and continues with the old one after an
 /// upgrade.
 #[test]
