@@ -50,7 +50,7 @@ impl<'a> Domu<'a> {
         domu.location = domu.locate();
         if let Some(host) = domu.host_with_later_start().cloned() {
             let why = msg!("it was started there after the last stop that is known here");
-            domu.placement.desired_state = DesiredState::Unreadable { host, why };
+            domu.placement.desired_state = DesiredState::Unknown { host, why };
         }
         domu
     }

@@ -73,8 +73,8 @@ pub enum DesiredState {
     Running,
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
     Off(StopMark),
-    /// The mark of a host cannot be read, and may be that of a `stop`.
-    Unreadable {
+    /// This host may have the newest mark, and cannot read it or does not answer.
+    Unknown {
         host: HostName,
         why: Message,
     },
@@ -237,7 +237,7 @@ fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Des
     }
     for records in hosts {
         if let Some(why) = records.notes_read_error {
-            return DesiredState::Unreadable {
+            return DesiredState::Unknown {
                 host: records.host.clone(),
                 why: Message::plain(why),
             };

@@ -92,7 +92,7 @@ fn a_stop_that_can_be_read_counts_before_a_mark_that_cannot() {
         .domu(&web())
         .placement
         .desired_state;
-    assert!(matches!(wanted, DesiredState::Unreadable { host, .. } if host == *"beta"));
+    assert!(matches!(wanted, DesiredState::Unknown { host, .. } if host == *"beta"));
     hosts.on("gamma").marks.insert(web(), stop_mark());
     assert!(
         hosts

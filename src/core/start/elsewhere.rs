@@ -144,7 +144,7 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
             is_stopped_on_purpose: true,
         })),
         DesiredState::Running => None,
-        DesiredState::Unreadable { why, .. } => Some(Decision::Wait(note_with_start_advice(
+        DesiredState::Unknown { why, .. } => Some(Decision::Wait(note_with_start_advice(
             why.clone(),
             facts.domu,
         ))),

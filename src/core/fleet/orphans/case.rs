@@ -43,7 +43,7 @@ impl Domu<'_> {
         match &self.placement.desired_state {
             DesiredState::Running => {}
             DesiredState::Off(mark) => return self.case_of_off_domu(mark),
-            DesiredState::Unreadable { host, why } => {
+            DesiredState::Unknown { host, why } => {
                 return OrphanCase::MaybeKeptOff(msg!("{}: {}", host, why));
             }
         }

@@ -659,7 +659,7 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
 #[test]
 fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
     let damage = |s: &mut Situation| {
-        s.placement.desired_state = DesiredState::Unreadable {
+        s.placement.desired_state = DesiredState::Unknown {
             host: "alpha".parse().unwrap(),
             why: Message::plain("damaged"),
         };
