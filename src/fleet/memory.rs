@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::names::{DomuName, HostName};
-use crate::core::notes::Takeover;
+use crate::core::notes::{StopMark, Takeover};
 use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
@@ -28,17 +28,19 @@ pub(crate) fn remember_this_host(
         // Without drbd.conf this host would seem to have no peers.
         if host_state.drbd.read_errors.is_empty() {
             let configs = host_state.all_configs(system);
-            let domus = domus_to_miss(&HostDomus {
+            let seen = SeenHost {
+                host: &host_state.host,
+                peers: &inventory::peers(host_state),
+                maintenance: maintenance::description(system),
                 configs,
                 domains: &host_state.domains,
                 state_entries: &host_state.status_file.state_entries,
                 awaiting_autostart: &inventory::domus_awaiting_autostart(system, configs),
                 in_table: host_state.table.entries.iter().map(|it| &it.domu).collect(),
                 taken_over: host_state.takeovers_in_force(system),
-            });
-            remembered.note(&host_state.host, inventory::peers(host_state), domus);
-            remembered.note_starts(&host_state.host, &placement::marks(system));
-            remembered.note_maintenance(&host_state.host, maintenance::description(system));
+                marks: &placement::marks(system),
+            };
+            seen.note_in(remembered);
         }
     })
 }
@@ -69,14 +71,14 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
         let (mut unanswered, to_ask): (Vec<_>, Vec<_>) = next
             .into_iter()
             .partition(|host| declared.iter().any(|dead| dead.host.same_host(host)));
+        let mut answers = Vec::new();
         for (host, answer) in peers.inventories(system, &to_ask, &all_domus, &to_probe) {
             match answer {
-                Ok(inventory) => {
-                    remember_answers(system, us, &[&inventory]);
-                }
+                Ok(inventory) => answers.push(inventory),
                 Err(_) => unanswered.push(host),
             }
         }
+        remember_answers(system, us, &Vec::from_iter(&answers));
         next = remembered.hosts_behind(&unanswered, &known);
         known.extend_from_slice(&next);
     }
@@ -93,34 +95,51 @@ pub(super) fn remember_answers(
             remembered.merge(&inventory.remembered);
         }
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
-            let domus = domus_to_miss(&HostDomus {
-                configs: &inventory.configs,
-                domains: &inventory.domains,
-                state_entries: &inventory.state_entries,
-                awaiting_autostart: &inventory.awaiting_autostart,
-                in_table: inventory.table_entries.iter().map(|it| &it.domu).collect(),
-                taken_over: &inventory.taken_over,
-            });
-            remembered.note(&inventory.host, inventory.peers.clone(), domus);
-            remembered.note_starts(&inventory.host, &inventory.marks);
-            remembered.note_maintenance(&inventory.host, inventory.maintenance.clone());
+            SeenHost::of(inventory).note_in(remembered);
         }
     })
 }
 
-/// What one host shows of its domUs.
-struct HostDomus<'a> {
+/// What one host shows of itself.
+struct SeenHost<'a> {
+    host: &'a HostName,
+    peers: &'a [HostName],
+    maintenance: Option<String>,
     configs: &'a [ConfigSummary],
     domains: &'a [Domain],
     state_entries: &'a [StateEntry],
     awaiting_autostart: &'a [DomuName],
     in_table: HashSet<&'a DomuName>,
     taken_over: &'a BTreeMap<DomuName, Takeover>,
+    marks: &'a BTreeMap<DomuName, StopMark>,
+}
+
+impl<'a> SeenHost<'a> {
+    fn of(inventory: &'a Inventory) -> SeenHost<'a> {
+        SeenHost {
+            host: &inventory.host,
+            peers: &inventory.peers,
+            maintenance: inventory.maintenance.clone(),
+            configs: &inventory.configs,
+            domains: &inventory.domains,
+            state_entries: &inventory.state_entries,
+            awaiting_autostart: &inventory.awaiting_autostart,
+            in_table: inventory.table_entries.iter().map(|it| &it.domu).collect(),
+            taken_over: &inventory.taken_over,
+            marks: &inventory.marks,
+        }
+    }
+
+    fn note_in(self, remembered: &mut RememberedFleet) {
+        remembered.note(self.host, self.peers.to_vec(), domus_to_miss(&self));
+        remembered.note_starts(self.host, self.marks);
+        remembered.note_maintenance(self.host, self.maintenance);
+    }
 }
 
 /// The domUs on DRBD that a host runs, waits to start after its boot, or has sent away. The host
 /// that has received one may die before it has told anybody.
-fn domus_to_miss(host: &HostDomus<'_>) -> Vec<DomuName> {
+fn domus_to_miss(host: &SeenHost<'_>) -> Vec<DomuName> {
     let mut names: HashSet<&str> = host.domains.iter().map(|it| it.name.as_str()).collect();
     for entry in host.state_entries {
         if entry.state == MigrationState::Away {
