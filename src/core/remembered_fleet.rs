@@ -120,6 +120,16 @@ impl RememberedFleet {
         }
     }
 
+    /// The records with only some of their domUs. They lose their serials, so that they replace no
+    /// complete one.
+    pub(crate) fn excerpt(mut self, is_wanted: impl Fn(&DomuName) -> bool) -> RememberedFleet {
+        for record in self.0.values_mut() {
+            record.serial = 0;
+            record.domus.retain(&is_wanted);
+        }
+        self
+    }
+
     /// The peers of `us`, their peers, and so on.
     pub(crate) fn other_hosts(&self, us: &HostName) -> Vec<HostName> {
         let mut hosts = vec![us.clone()];
@@ -243,6 +253,18 @@ mod tests {
 
         fleet.forget_domu(&web);
         assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
+    }
+
+    #[test]
+    fn an_excerpt_replaces_no_record() {
+        let mut fleet = chain();
+        fleet.note(&host("b"), names("a c"), names("mail web"));
+        let excerpt = fleet.clone().excerpt(|domu| domu.as_str() == "web");
+        assert_eq!(excerpt.domus_on(&host("b")), names::<DomuName>("web"));
+
+        let mut merged = fleet.clone();
+        merged.merge(&excerpt);
+        assert_eq!(merged, fleet);
     }
 
     #[test]

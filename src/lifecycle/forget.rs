@@ -44,8 +44,6 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     fleet::refuse_host_as_domu(context, &locked.host_state, domu)?;
     let here = &locked.here;
     let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
-    // If all its hosts are dead, this is the only trace of them and of the domU.
-    fleet.here.remembered = remembered_fleet::read(context.system);
     check_dead_hosts_are_known(&fleet, args)?;
     check_no_witness_reaches_dead_hosts(context, &mut fleet, args)?;
     let domu_in_fleet = fleet.domu(domu);
@@ -59,6 +57,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .iter()
         .filter_map(|on_host| on_host.snapshot)
         .collect();
+    // If all its hosts are dead, this is the only trace of it.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
     let exit = if is_remembered || snapshots.iter().copied().any(has_something_to_forget) {
         forget_everywhere(context, &fleet, here, &snapshots, args)?

@@ -13,7 +13,8 @@ use crate::core::diagnostic::Diagnostic;
 use crate::core::diagnostic::Severity;
 use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, HostAnswer, Location};
+use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location};
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
@@ -32,6 +33,8 @@ pub(super) fn run(
     let named = super::named_domus(&args.domus)?;
     let fleet = ask_and_confirm(context, &named)?;
     let all_domus = fleet.domus_including(&named);
+    let is_known = |name: &DomuName| all_domus.iter().any(|domu| domu.name == *name);
+    let unknown: Vec<&DomuName> = named.iter().filter(|name| !is_known(name)).collect();
     let missing = MissingHosts::new(context.system, &fleet, &all_domus);
     // Also find what would stay down if one of the hosts died now.
     let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
@@ -44,10 +47,9 @@ pub(super) fn run(
     }
     *report = problems(&fleet, &domus, &missing, args.host.as_ref());
     rehearsal::add_to_report(report, &rehearsal, &fleet);
+    report.add_unseen_outages(fleet.unseen_outages(|host| is_selected(host, args.host.as_ref())));
     if named.is_empty() {
         add_hosts_not_included(report, &fleet, args.host.as_ref());
-        report
-            .add_unseen_outages(fleet.unseen_outages(|host| is_selected(host, args.host.as_ref())));
         let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
             Subject::Host(host) => is_selected(host, args.host.as_ref()),
             _ => true,
@@ -80,6 +82,11 @@ pub(super) fn run(
             table::print_maintenance(context, inventory);
         }
         super::dead_hosts::print(context, &inventories);
+        if !fleet.have_all_answered() {
+            for name in &unknown {
+                context.err(may_be_on_missing_host(&fleet, name));
+            }
+        }
         if !named.is_empty() {
             print_hosts_not_included(context, &fleet);
         }
@@ -89,13 +96,12 @@ pub(super) fn run(
         }
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
-    let is_known = |name: &DomuName| all_domus.iter().any(|domu| domu.name == *name);
     Ok(if domus.iter().any(runs_twice) {
         // This code means that a person must look at the hosts.
         Exit::Undecided
     } else if !fleet.have_all_answered() {
         Exit::Unreachable
-    } else if let Some(unknown) = named.iter().find(|name| !is_known(name)) {
+    } else if let Some(unknown) = unknown.first() {
         return Err(domu_not_found(context, &inspect_host(context)?, unknown));
     } else {
         report.exit_code(args)
@@ -146,11 +152,8 @@ fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
 /// Reports the hosts that only other hosts know and that gave no answer. What could not be seen
 /// must not pass for being well.
 fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Option<&HostName>) {
-    for HostAnswer { host, answer } in &fleet.unrelated_hosts {
-        if let Err(no_answer) = answer
-            && is_selected(host, only)
-            && !fleet.has_answered(host)
-        {
+    for (host, no_answer) in fleet.unanswered_unrelated_hosts() {
+        if is_selected(host, only) {
             let mut advice = Vec::from_iter(fleet.here.remembered.maintenance_remark(host));
             let mut domus = fleet.here.remembered.domus_on(host);
             // Those that it had sent away may be seen elsewhere.
@@ -169,15 +172,27 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
     }
 }
 
-/// Names those hosts for a command about named domUs. They have nothing to do with these, so it is
+/// For a domU that no answer has, while some answers are missing.
+pub(super) fn may_be_on_missing_host(fleet: &Fleet, domu: &DomuName) -> Message {
+    let mut hosts: Vec<&HostName> = fleet.missing_hosts().map(|(host, _)| host).collect();
+    hosts.retain(|host| fleet.here.remembered.domus_on(host).contains(domu));
+    if hosts.is_empty() {
+        hosts.extend(fleet.unanswered_hosts().map(|(host, _)| host));
+    }
+    msg!(
+        "domU '{}' not found. It may be on {}.",
+        domu,
+        join(hosts, ", ")
+    )
+}
+
+/// Names the unrelated hosts for a command about named domUs. They have nothing to do with these, so it is
 /// only a remark.
 pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
-    for stranger in &fleet.unrelated_hosts {
-        if let Err(no_answer) = &stranger.answer {
-            let why = no_answer.in_one_line();
-            let text = msg!("The domUs of {} are not included ({}).", stranger.host, why);
-            context.console.print_message(To::Err, &text);
-        }
+    for (host, no_answer) in fleet.unanswered_unrelated_hosts() {
+        let why = no_answer.in_one_line();
+        let text = msg!("The domUs of {} are not included ({}).", host, why);
+        context.console.print_message(To::Err, &text);
     }
 }
 

@@ -66,17 +66,11 @@ fn hosts(fleet: &Fleet) -> Message {
     if in_maintenance > 0 {
         parts.push(msg!("{} in maintenance", in_maintenance));
     }
-    let missing = hosts_without_answer(fleet).len();
+    let missing = fleet.missing_hosts().count();
     if missing > 0 {
         parts.push(msg!("{} without an answer", missing));
     }
     Message::join(parts, ", ")
-}
-
-fn hosts_without_answer(fleet: &Fleet) -> Vec<HostName> {
-    let unanswered = fleet.unanswered_hosts().map(|(host, _)| host);
-    let unrelated = fleet.unrelated_hosts.iter().map(|other| &other.host);
-    unanswered.chain(unrelated).cloned().collect()
 }
 
 fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
@@ -90,7 +84,11 @@ fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
         .map(|word| msg!("{} {}", count(&states, word), word))
         .collect();
 
-    let unseen = fleet.wanted_domus_without_config(&hosts_without_answer(fleet));
+    let missing: Vec<HostName> = fleet
+        .missing_hosts()
+        .map(|(host, _)| host.clone())
+        .collect();
+    let unseen = fleet.wanted_domus_without_config(&missing);
     if !unseen.is_empty() {
         parts.push(msg!("{} not seen", unseen.len()));
     }

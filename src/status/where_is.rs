@@ -71,12 +71,7 @@ fn not_found_message(
     {
         return Ok(domu_not_found(context, &host_state, domu).text());
     }
-    let unanswered_hosts = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
-    Ok(msg!(
-        "domU '{}' not found. It may be on {}.",
-        domu,
-        unanswered_hosts
-    ))
+    Ok(super::fleet::may_be_on_missing_host(fleet, domu))
 }
 
 /// The answer: `web: running on dom0-beta (home: dom0-alpha)`.

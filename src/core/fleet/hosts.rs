@@ -152,7 +152,27 @@ impl Fleet {
 
     /// The hosts that were asked and have not answered, under this name or another.
     pub fn unanswered_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
-        self.others
+        self.unanswered_among(&self.others)
+    }
+
+    /// Likewise, of the [`Fleet::unrelated_hosts`].
+    pub(crate) fn unanswered_unrelated_hosts(
+        &self,
+    ) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
+        self.unanswered_among(&self.unrelated_hosts)
+    }
+
+    /// The unanswered hosts, and then the unrelated ones.
+    pub(crate) fn missing_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
+        self.unanswered_hosts()
+            .chain(self.unanswered_unrelated_hosts())
+    }
+
+    fn unanswered_among<'a>(
+        &'a self,
+        asked: &'a [HostAnswer],
+    ) -> impl Iterator<Item = (&'a HostName, &'a NoAnswer)> {
+        asked
             .iter()
             .filter_map(|other| Some((&other.host, other.answer.as_ref().err()?)))
             .filter(|(host, _)| !self.has_answered(host))

@@ -2,7 +2,7 @@
 //! one is: a warning, critical, or unknown.
 
 use super::drbd_column::DrbdHealth;
-use super::hosts::{Fleet, HostAnswer, NoAnswer};
+use super::hosts::Fleet;
 use super::location::Domu;
 use super::problem::{DomuProblem, LinkFix, Problem};
 use super::state_column::DomuState;
@@ -76,12 +76,8 @@ impl Fleet {
     /// them. `counts` selects those hosts.
     pub(crate) fn unseen_outages(&self, counts: impl Fn(&HostName) -> bool) -> Vec<Diagnostic> {
         let mut silent = Vec::new();
-        for HostAnswer { host, answer } in self.others.iter().chain(&self.unrelated_hosts) {
-            if answer.as_ref().is_err_and(NoAnswer::is_silence)
-                && !self.has_answered(host)
-                && self.sign_of_life(host).is_none()
-                && counts(host)
-            {
+        for (host, no_answer) in self.missing_hosts() {
+            if no_answer.is_silence() && self.sign_of_life(host).is_none() && counts(host) {
                 silent.push(host.clone());
             }
         }

@@ -144,6 +144,8 @@ pub(crate) fn take_inventory(
     };
     let remembered = if scope.domus.is_empty() {
         remembered_fleet::read(system)
+    } else if asker.is_none() {
+        remembered_fleet::read(system).excerpt(|domu| filter.has_domu(domu))
     } else {
         RememberedFleet::default()
     };
