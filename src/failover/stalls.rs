@@ -2,6 +2,7 @@
 
 use super::job::Job;
 use super::report::report_problem;
+use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::failover_result::FailoverResult;
 use crate::core::names::{HostName, ResourceName, join};
@@ -16,6 +17,12 @@ use std::time::Duration;
 /// How long DRBD's handler may take to answer once its peer is fenced.
 const HANDLER_TIME: Duration = Duration::from_secs(30);
 
+/// Whether the stalls are left to a cluster that runs the domUs itself. That has its own rules for
+/// absent hosts.
+pub(super) fn are_left_to(cluster: Option<&ClusterStatus>) -> bool {
+    cluster.is_some_and(|status| !status.watches_hosts)
+}
+
 /// Ends the stalls that wait only for fenced hosts, or for `dead` ones that somebody vouches for.
 pub(super) fn end(
     context: Context<'_>,
@@ -27,8 +34,7 @@ pub(super) fn end(
     let system = context.system;
     let vouched_for = if job.is_unattended() { &[] } else { dead };
     let status = cluster_status::status(system);
-    // A cluster that runs the domUs itself has its own rules for absent hosts.
-    let is_left_to_cluster = status.as_ref().is_some_and(|status| !status.watches_hosts);
+    let is_left_to_cluster = are_left_to(status.as_ref());
     let status = status.unwrap_or_default();
 
     // The handler's answer is the better end, because it also marks the peer as Outdated.

@@ -15,8 +15,8 @@ pub(super) use not_started::{
     report_domus_with_maybe_old_data, report_pacemaker_domus, report_remaining_orphans,
 };
 
-use super::overlooked;
 use super::whole_host::{OrphanSelection, orphans_ready_on};
+use super::{overlooked, stalls};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
@@ -31,7 +31,7 @@ use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
-use crate::host::observe::cluster_status::own_cluster;
+use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
@@ -173,7 +173,8 @@ fn report_stalls(
             report_problem(context, Note::new(text, [advice]), result);
         }
     }
-    if !going_on.is_empty() {
+    if !going_on.is_empty() && !stalls::are_left_to(cluster_status::status(context.system).as_ref())
+    {
         context.out(msg!(
             "Stalled, and will go on: {}",
             join(unique(going_on), ", ")
