@@ -21,7 +21,7 @@ use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::lock::{lock, lock_starts};
-use crate::system::{LockSignal, System, To};
+use crate::system::{LockHolder, LockSignal, System, To};
 use std::time::Duration;
 
 /// How long to wait for the daemon to stop. It may be running `xl create`, which has a limit of
@@ -131,28 +131,27 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
 pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
     let mut daemon = system.lock_holder(autostart_files::DAEMON);
-    if daemon.is_none() && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
+    let mut found = signal_daemon(system, LockSignal::Stop)?;
+    if !found && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
         // A `start` is running, and may leave a daemon behind. The lock is taken only to wait until
         // that `start` has ended. Then its daemon can be stopped.
         drop(lock_starts(context, "xen-drbd-auto start")?);
         daemon = system.lock_holder(autostart_files::DAEMON);
+        found = signal_daemon(system, LockSignal::Stop)?;
     }
-    let Some(daemon) = daemon else {
-        return Ok(false);
-    };
-    if !signal_daemon(system, LockSignal::Stop)? {
+    if !found {
         return Ok(false);
     }
     // The daemon releases its lock before it writes its last messages.
-    let is_gone = || {
-        system.lock_holder(autostart_files::DAEMON).is_none()
-            && daemon.pid.is_none_or(|pid| system.has_exited(pid))
-    };
+    let is_exiting = |daemon: &LockHolder| daemon.pid.is_some_and(|pid| !system.has_exited(pid));
     let start = system.clock();
-    while !is_gone() {
+    while let Some(who) = system
+        .lock_holder(autostart_files::DAEMON)
+        .or_else(|| daemon.clone().filter(is_exiting))
+    {
         // The daemon may be in the middle of a claim, which it finishes or rolls back first.
         if system.clock().saturating_sub(start) > STOP_LIMIT {
-            return Err(failed(msg!("the daemon does not stop: {}", daemon)));
+            return Err(failed(msg!("the daemon does not stop: {}", who)));
         }
         system.sleep_uninterrupted(Duration::from_millis(100));
     }
