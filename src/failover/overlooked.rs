@@ -10,13 +10,14 @@ use super::whole_host::OrphanSelection;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
-use crate::core::failover_result::{DomuOutcome, FailoverResult};
+use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::inventory::Reachability;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::notes::StopMark;
+use crate::core::placement::DesiredState;
 use crate::core::replication::connect;
 use crate::failover::job::Job;
 use crate::host::context::Context;
@@ -43,28 +44,17 @@ pub(super) fn report_overlooked_domus(
     let known = &selection.domus;
     report_incomplete_answers(context, fleet, dead, result);
     report_down_resources(context, job, fleet, dead, known, result);
-    report_unfinished_disks(context, job, fleet, known, result);
+    let unfinished = report_unfinished_disks(context, job, fleet, known, result);
     report_floating_peers(context, dead, known, result);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, fleet, &job.dead, known);
     for domu in &selection.without_config {
-        let why = msg!("no host that answers has its config and disks");
-        report_cannot_start(context, domu, why, None, result);
-    }
-}
-
-/// Names a domU with the first reason that is found.
-fn report_cannot_start(
-    context: Context<'_>,
-    domu: &DomuName,
-    why: Message,
-    advice: Option<Advice>,
-    result: &mut FailoverResult,
-) {
-    if !result.domus.get(domu).is_some_and(DomuOutcome::is_open) {
-        let text = msg!("{} may be down, and cannot be started: {}", domu, why);
-        report_not_tried(context, To::Err, [domu], Note::new(text, advice), result);
+        if !unfinished.contains(&domu) {
+            let why = msg!("no host that answers has its config and disks");
+            let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+            report_not_tried(context, To::Err, [domu], text.into(), result);
+        }
     }
 }
 
@@ -76,15 +66,17 @@ fn domus_without_need_of_report<'a>(job: &'a Job, known: &'a [Domu<'_>]) -> Vec<
     judged.map(|domu| &domu.name).chain(&job.except).collect()
 }
 
-/// Reports the domUs whose old standby has left, and whose new one does not know them yet.
-fn report_unfinished_disks(
+/// Reports and returns the domUs whose old standby has left, and whose new one does not know them
+/// yet.
+fn report_unfinished_disks<'a>(
     context: Context<'_>,
     job: &Job,
-    fleet: &Fleet,
+    fleet: &'a Fleet,
     known: &[Domu<'_>],
     result: &mut FailoverResult,
-) {
+) -> Vec<&'a DomuName> {
     let handled = domus_without_need_of_report(job, known);
+    let mut reported = Vec::new();
     for disk in fleet
         .inventories()
         .into_iter()
@@ -95,13 +87,16 @@ fn report_unfinished_disks(
             .iter()
             .any(|site| has_host(job.failed_hosts(), &site.host));
         for domu in &disk.domus {
-            if needs_dead_host && !handled.contains(&domu) {
+            if needs_dead_host && !handled.contains(&domu) && !reported.contains(&domu) {
+                reported.push(domu);
                 let why = msg!("the work on these disks is not finished: {}", disk.resource);
-                let see = OwnCommand::Disks.as_see();
-                report_cannot_start(context, domu, why, Some(see), result);
+                let text = msg!("{} may be down, and cannot be started: {}", domu, why);
+                let note = Note::new(text, [OwnCommand::Disks.as_see()]);
+                report_not_tried(context, To::Err, [domu], note, result);
             }
         }
     }
+    reported
 }
 
 /// Reports each domU that has a resource with a dead host, if that resource is down on a host that
@@ -289,7 +284,7 @@ fn report_resource_down(
         name,
         host
     );
-    if let Some(mark) = fleet.domu(domu).stop_mark().filter(|mark| mark.off) {
+    if let DesiredState::Off(mark) = &fleet.domu(domu).placement.desired_state {
         report_left_off(
             context,
             domu,
