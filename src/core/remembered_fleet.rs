@@ -120,14 +120,11 @@ impl RememberedFleet {
         }
     }
 
-    /// The records with only some of their domUs. They lose their serials, so that they replace no
-    /// complete one.
-    pub(crate) fn excerpt(mut self, is_wanted: impl Fn(&DomuName) -> bool) -> RememberedFleet {
+    /// Drops the other domUs from the records, which must not be saved afterwards.
+    pub(crate) fn keep_only(&mut self, is_wanted: impl Fn(&DomuName) -> bool) {
         for record in self.0.values_mut() {
-            record.serial = 0;
             record.domus.retain(&is_wanted);
         }
-        self
     }
 
     /// The peers of `us`, their peers, and so on.
@@ -253,18 +250,6 @@ mod tests {
 
         fleet.forget_domu(&web);
         assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
-    }
-
-    #[test]
-    fn an_excerpt_replaces_no_record() {
-        let mut fleet = chain();
-        fleet.note(&host("b"), names("a c"), names("mail web"));
-        let excerpt = fleet.clone().excerpt(|domu| domu.as_str() == "web");
-        assert_eq!(excerpt.domus_on(&host("b")), names::<DomuName>("web"));
-
-        let mut merged = fleet.clone();
-        merged.merge(&excerpt);
-        assert_eq!(merged, fleet);
     }
 
     #[test]

@@ -100,6 +100,19 @@ pub(super) fn remember_answers(
     })
 }
 
+/// What the hosts remember of the domUs that they were asked about. Any other domU would seem to be
+/// missing from their answers.
+pub(super) fn recall(inventories: &[&Inventory], scopes: &[InventoryScope]) -> RememberedFleet {
+    let mut remembered = RememberedFleet::default();
+    for inventory in inventories {
+        remembered.merge(&inventory.remembered);
+    }
+    let asked = scopes.iter().flat_map(|scope| &scope.domus);
+    let asked: HashSet<&DomuName> = asked.map(|(domu, _)| domu).collect();
+    remembered.keep_only(|domu| asked.contains(domu));
+    remembered
+}
+
 /// What one host shows of itself.
 struct SeenHost<'a> {
     host: &'a HostName,

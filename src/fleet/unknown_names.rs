@@ -56,11 +56,9 @@ pub(crate) fn check_except_option(
 
 /// The first of these names that no host knows, and that was not last seen on a silent one.
 pub(crate) fn first_unknown_domu<'a>(fleet: &Fleet, names: &'a [DomuName]) -> Option<&'a DomuName> {
-    let known = fleet.domus_including(names);
-    names.iter().find(|name| {
+    fleet.unknown_domus(names).into_iter().find(|name| {
         let last_host = fleet.here.remembered.host_with(name.as_str());
-        known.iter().all(|domu| domu.name != **name)
-            && fleet.domu(name).current_host().is_none()
+        fleet.domu(name).current_host().is_none()
             && last_host.is_none_or(|host| fleet.has_answered(host))
     })
 }

@@ -57,7 +57,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .iter()
         .filter_map(|on_host| on_host.snapshot)
         .collect();
-    // If all its hosts are dead, this is the only trace of it.
+    // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
     let exit = if is_remembered || snapshots.iter().copied().any(has_something_to_forget) {
         forget_everywhere(context, &fleet, here, &snapshots, args)?

@@ -33,8 +33,6 @@ pub(super) fn run(
     let named = super::named_domus(&args.domus)?;
     let fleet = ask_and_confirm(context, &named)?;
     let all_domus = fleet.domus_including(&named);
-    let is_known = |name: &DomuName| all_domus.iter().any(|domu| domu.name == *name);
-    let unknown: Vec<&DomuName> = named.iter().filter(|name| !is_known(name)).collect();
     let missing = MissingHosts::new(context.system, &fleet, &all_domus);
     // Also find what would stay down if one of the hosts died now.
     let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
@@ -48,6 +46,14 @@ pub(super) fn run(
     *report = problems(&fleet, &domus, &missing, args.host.as_ref());
     rehearsal::add_to_report(report, &rehearsal, &fleet);
     report.add_unseen_outages(fleet.unseen_outages(|host| is_selected(host, args.host.as_ref())));
+    let unknown = fleet.unknown_domus(&named);
+    if !fleet.have_all_answered() {
+        for name in &unknown {
+            let note = Note::from(may_be_on_unanswered_host(&fleet, name));
+            let problem = Diagnostic::new(Subject::Program, Severity::Unknown, note);
+            report.problems.push(problem);
+        }
+    }
     if named.is_empty() {
         add_hosts_not_included(report, &fleet, args.host.as_ref());
         let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
@@ -82,11 +88,6 @@ pub(super) fn run(
             table::print_maintenance(context, inventory);
         }
         super::dead_hosts::print(context, &inventories);
-        if !fleet.have_all_answered() {
-            for name in &unknown {
-                context.err(may_be_on_missing_host(&fleet, name));
-            }
-        }
         if !named.is_empty() {
             print_hosts_not_included(context, &fleet);
         }
@@ -173,8 +174,8 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
 }
 
 /// For a domU that no answer has, while some answers are missing.
-pub(super) fn may_be_on_missing_host(fleet: &Fleet, domu: &DomuName) -> Message {
-    let mut hosts: Vec<&HostName> = fleet.missing_hosts().map(|(host, _)| host).collect();
+pub(super) fn may_be_on_unanswered_host(fleet: &Fleet, domu: &DomuName) -> Message {
+    let mut hosts: Vec<&HostName> = fleet.unanswered_hosts().map(|(host, _)| host).collect();
     hosts.retain(|host| fleet.here.remembered.domus_on(host).contains(domu));
     if hosts.is_empty() {
         hosts.extend(fleet.unanswered_hosts().map(|(host, _)| host));
@@ -186,8 +187,8 @@ pub(super) fn may_be_on_missing_host(fleet: &Fleet, domu: &DomuName) -> Message 
     )
 }
 
-/// Names the unrelated hosts for a command about named domUs. They have nothing to do with these, so it is
-/// only a remark.
+/// Names the unrelated hosts for a command about named domUs. They have nothing to do with these,
+/// so it is only a remark.
 pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
     for (host, no_answer) in fleet.unanswered_unrelated_hosts() {
         let why = no_answer.in_one_line();

@@ -71,7 +71,7 @@ fn not_found_message(
     {
         return Ok(domu_not_found(context, &host_state, domu).text());
     }
-    Ok(super::fleet::may_be_on_missing_host(fleet, domu))
+    Ok(super::fleet::may_be_on_unanswered_host(fleet, domu))
 }
 
 /// The answer: `web: running on dom0-beta (home: dom0-alpha)`.

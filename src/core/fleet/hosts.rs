@@ -17,7 +17,7 @@ use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, join};
+use crate::core::names::{DomuName, HostName, join};
 use crate::core::similar::did_you_mean;
 use crate::msg;
 use std::collections::HashSet;
@@ -176,6 +176,28 @@ impl Fleet {
             .iter()
             .filter_map(|other| Some((&other.host, other.answer.as_ref().err()?)))
             .filter(|(host, _)| !self.has_answered(host))
+    }
+
+    /// If no answer has one of these domUs, the hosts that are remembered with it are not unrelated.
+    pub(crate) fn need_last_hosts_of(&mut self, domus: &[DomuName]) {
+        if self.unrelated_hosts.is_empty() || domus.is_empty() {
+            return;
+        }
+        let unknown = self.unknown_domus(domus);
+        let remembered = &self.here.remembered;
+        let had_one = |asked: &mut HostAnswer| {
+            let there = remembered.domus_on(&asked.host);
+            unknown.iter().any(|domu| there.contains(domu))
+        };
+        self.others
+            .extend(self.unrelated_hosts.extract_if(.., had_one));
+    }
+
+    /// Those of the names that no answer has.
+    pub(crate) fn unknown_domus<'a>(&self, names: &'a [DomuName]) -> Vec<&'a DomuName> {
+        let known = self.domus_including(names);
+        let is_known = |name: &DomuName| known.iter().any(|domu| domu.name == *name);
+        names.iter().filter(|name| !is_known(name)).collect()
     }
 
     /// The hosts that gave no answer, but must be taken to be up: they respond to ssh or to DRBD,

@@ -184,7 +184,8 @@ pub struct Inventory {
     /// 0.4.0 do not send it, and an answer with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<StartCapacity>,
-    /// What the host remembers of all hosts. It is sent only with all domUs, and since 0.5.0.
+    /// What the host remembers of all hosts. 0.5.0 sends it only with all domUs, and older
+    /// releases never.
     #[serde(default, skip_serializing_if = "RememberedFleet::is_empty")]
     #[serde(rename = "fleet")]
     pub remembered: RememberedFleet,

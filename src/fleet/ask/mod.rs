@@ -47,6 +47,7 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     let here = local::full_inventory(context, &scope, NO_ASKER)?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let mut fleet = ask(context.system, here, &request, &[]);
+    fleet.need_last_hosts_of(domus);
     let silent: Vec<HostName> = fleet
         .unanswered_hosts()
         .filter(|(_, no_answer)| no_answer.is_silence())
@@ -180,6 +181,8 @@ pub(crate) fn ask_with_optional_hosts(
         fleet
             .unrelated_hosts
             .retain(|asked| has_host(&still_named, &asked.host));
+    } else {
+        fleet.here.remembered = memory::recall(&fleet.inventories(), &request.scopes);
     }
     fleet
 }

@@ -10,7 +10,6 @@ mod scope_filter;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host};
-use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::status_file::{Moment, StateFile};
@@ -63,6 +62,7 @@ pub(crate) fn take_inventory(
 
     // Gather the facts that need the whole `host_state`.
     let peers = peers(&host_state);
+    let remembered = remembered_fleet::read(system);
     let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
     let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
     // The hosts that were declared dead, each with the disks for which that still counts.
@@ -73,10 +73,7 @@ pub(crate) fn take_inventory(
     dead_hosts.retain(|dead| {
         !dead.disks.is_empty()
             || has_host(&peers, &dead.host)
-            || has_host(
-                &remembered_fleet::read(system).other_hosts(&host_state.host),
-                &dead.host,
-            )
+            || has_host(&remembered.other_hosts(&host_state.host), &dead.host)
     });
     let mut taken_over = host_state.takeovers_in_force(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));
@@ -141,13 +138,6 @@ pub(crate) fn take_inventory(
     let without_options = |entry: TableEntry| InventoryTableEntry {
         domu: entry.domu,
         hosts: entry.hosts,
-    };
-    let remembered = if scope.domus.is_empty() {
-        remembered_fleet::read(system)
-    } else if asker.is_none() {
-        remembered_fleet::read(system).excerpt(|domu| filter.has_domu(domu))
-    } else {
-        RememberedFleet::default()
     };
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
