@@ -96,6 +96,12 @@ fn forget_everywhere(
             exit = Exit::PartlyFailed;
         }
     }
+    // A newer record on another host would bring the domU back.
+    remembered_fleet::update(system, &here.host, |remembered| {
+        for there in fleet.inventories().into_iter().skip(1) {
+            remembered.merge(&there.remembered);
+        }
+    });
     if let Err(why) =
         forget_here(system, here).and_then(|()| keep_stop_for_dead_hosts(system, here, args))
     {
