@@ -178,21 +178,6 @@ impl Fleet {
             .filter(|(host, _)| !self.has_answered(host))
     }
 
-    /// If no answer has one of these domUs, the hosts that are remembered with it are not unrelated.
-    pub(crate) fn need_last_hosts_of(&mut self, domus: &[DomuName]) {
-        if self.unrelated_hosts.is_empty() || domus.is_empty() {
-            return;
-        }
-        let unknown = self.unknown_domus(domus);
-        let remembered = &self.here.remembered;
-        let had_one = |asked: &mut HostAnswer| {
-            let there = remembered.domus_on(&asked.host);
-            unknown.iter().any(|domu| there.contains(domu))
-        };
-        self.others
-            .extend(self.unrelated_hosts.extract_if(.., had_one));
-    }
-
     /// Those of the names that no answer has.
     pub(crate) fn unknown_domus<'a>(&self, names: &'a [DomuName]) -> Vec<&'a DomuName> {
         let known = self.domus_including(names);

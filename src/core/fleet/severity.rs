@@ -147,9 +147,11 @@ impl Domu<'_> {
         has_other_problem || self.misses_host_or_replica()
     }
 
-    /// Whether a host with a disk of the domU has not answered, or DRBD lacks a replica.
+    /// Whether the domU's home or a host with its disk has not answered, or DRBD lacks a replica.
     fn misses_host_or_replica(&self) -> bool {
-        self.has_unanswered_disk_host()
+        let mut missing = self.fleet.into_iter().flat_map(Fleet::missing_hosts);
+        missing.any(|(host, _)| self.home().is_some_and(|home| home.same_host(host)))
+            || self.has_unanswered_disk_host()
             || matches!(
                 self.drbd_health(),
                 DrbdHealth::NotConnected | DrbdHealth::Degraded

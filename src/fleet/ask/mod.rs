@@ -47,7 +47,6 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     let here = local::full_inventory(context, &scope, NO_ASKER)?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let mut fleet = ask(context.system, here, &request, &[]);
-    fleet.need_last_hosts_of(domus);
     let silent: Vec<HostName> = fleet
         .unanswered_hosts()
         .filter(|(_, no_answer)| no_answer.is_silence())
@@ -127,7 +126,8 @@ pub(crate) fn ask(
 /// not been asked: it may never have been given this host's key. These hosts are needed:
 ///
 /// * the peers of this host, and those in `also`;
-/// * those that may have a domU of this host, or of a host that has answered.
+/// * those that may have a domU of this host, or of a host that has answered;
+/// * the last host of a domU that was asked for by name, and that no answer has.
 pub(crate) fn ask_with_optional_hosts(
     system: &dyn System,
     here: Inventory,
@@ -183,6 +183,7 @@ pub(crate) fn ask_with_optional_hosts(
             .retain(|asked| has_host(&still_named, &asked.host));
     } else {
         fleet.here.remembered = memory::recall(&fleet.inventories(), &request.scopes);
+        fleet.need_last_hosts_of_unseen_domus();
     }
     fleet
 }
