@@ -32,7 +32,7 @@ pub(crate) const HOSTS_AGENT: &str = "/usr/lib/ocf/resource.d/xen-drbd/hosts";
 /// The id and the device of each level. Without levels, every survivor tries a silent switch in
 /// turn, and the time is over before the watchdog's turn.
 pub(crate) const FENCING_LEVELS: [(&str, &str); 2] = [
-    ("xen-drbd-level-power", RESOURCE_IDS[0]),
+    ("xen-drbd-level-power", FENCE_DEVICE),
     ("xen-drbd-level-watchdog", "watchdog"),
 ];
 
@@ -40,7 +40,9 @@ pub(crate) const FENCING_LEVELS: [(&str, &str); 2] = [
 pub(crate) const FENCE_AGENT: &str = "fence_xen_drbd";
 
 /// The ids of our resources in Pacemaker.
-pub(crate) const RESOURCE_IDS: [&str; 2] = ["xen-drbd-power", "xen-drbd-hosts"];
+pub(crate) const RESOURCE_IDS: [&str; 2] = [FENCE_DEVICE, "xen-drbd-hosts"];
+
+pub(crate) const FENCE_DEVICE: &str = "xen-drbd-power";
 
 /// What Pacemaker's configuration has.
 const RESOURCES: &str = include_str!("resources.xml");

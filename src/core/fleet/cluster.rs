@@ -194,6 +194,12 @@ impl Fleet {
                 [Advice::See("crm_mon -1 -r -f".to_string())],
             ));
         }
+        if report.lacks_fence_device {
+            let what =
+                msg!("Pacemaker has not loaded the fence device, so this host can fence no other");
+            let restart = Advice::Fix("systemctl restart pacemaker".to_string());
+            return Some(Note::new(what, [restart.on(host)]));
+        }
         None
     }
 

@@ -2,7 +2,7 @@
 
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig};
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCE_DEVICE};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_protected;
 use crate::core::drbd::{Disk, DrbdVersion, Fencing};
@@ -91,17 +91,28 @@ pub(crate) fn report(
     drbd: &DrbdState,
 ) -> Option<ClusterReport> {
     let config = our_config(system)?;
+    let status = status(system);
+    let own_node = status.as_ref().and_then(|status| status.node(us));
+    let is_watching = own_node.is_some_and(|node| node.is_watching);
     Some(ClusterReport {
+        lacks_fence_device: is_watching && lacks_fence_device(system),
         members: config.names(),
         has_watchdog: config.has_watchdog,
         installation: cluster_installation::read(system, &config),
         maintenance: cluster_maintenance::read(system),
-        status: status(system),
+        status,
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
         readiness: Some(super::readiness::read(system, us, &config.names())),
         unprotected: unprotected_resources(system, drbd),
         fences: fences::read(system),
     })
+}
+
+/// Whether Pacemaker's fencer answers, and does not know our device. If it cannot read the
+/// configuration in its first seconds, it never tries again, and `crm_mon` does not show that.
+fn lacks_fence_device(system: &dyn System) -> bool {
+    let devices = run_tool(system, "stonith_admin", &["--list-registered"]);
+    devices.is_ok_and(|text| !text.split_whitespace().any(|word| word == FENCE_DEVICE))
 }
 
 /// The resources of drbd.conf that are not [protected](is_protected).

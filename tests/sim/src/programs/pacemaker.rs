@@ -136,6 +136,9 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             all.remove(*node);
             save_states(lab, &all);
         }
+        ("stonith_admin", ["--list-registered"]) => {
+            return Some(Printed::ok("xen-drbd-power\n1 fence device found\n"));
+        }
         ("stonith_admin", ["--confirm", node]) => set_state(lab, node, "fenced").ok()?,
         ("stonith_admin", ["--history", node, "--cleanup", ..]) => match state_of(node)?.as_str() {
             "fenced" => set_state(lab, node, "left").ok()?,
