@@ -180,6 +180,9 @@ impl Fleet {
 
     /// Those of the names that no answer has.
     pub(crate) fn unknown_domus<'a>(&self, names: &'a [DomuName]) -> Vec<&'a DomuName> {
+        if names.is_empty() {
+            return Vec::new();
+        }
         let known = self.domus_including(names);
         let is_known = |name: &DomuName| known.iter().any(|domu| domu.name == *name);
         names.iter().filter(|name| !is_known(name)).collect()
