@@ -77,7 +77,7 @@ fn older_coordinator<'a>(status: &ClusterStatus, fleet: &'a Fleet) -> Option<&'a
     let watching = fleet
         .inventories()
         .into_iter()
-        .filter(|it| status.node(&it.host).is_some_and(|node| node.is_watching));
+        .filter(|it| status.is_watching(&it.host));
     let first = watching.min_by_key(|it| &it.host)?;
     (!first.release().supports(Ability::FailoverResults)).then_some(&first.host)
 }

@@ -105,6 +105,11 @@ impl ClusterStatus {
         self.nodes.iter().find(|node| node.name.same_host(host))
     }
 
+    /// Whether Pacemaker runs our resource on that host.
+    pub(crate) fn is_watching(&self, host: &HostName) -> bool {
+        self.node(host).is_some_and(|node| node.is_watching)
+    }
+
     /// What the cluster proves about a host.
     pub(crate) fn view_of(&self, host: &HostName) -> ClusterView {
         let node = self.node(host);

@@ -186,8 +186,7 @@ impl Fleet {
             );
             return Some(Note::new(what, [start.on(host)]));
         };
-        let is_watching = status.node(host).is_some_and(|node| node.is_watching);
-        if status.has_quorum && status.watches_hosts && !is_watching {
+        if status.has_quorum && status.watches_hosts && !status.is_watching(host) {
             let what = msg!("Pacemaker does not run the resource xen-drbd-hosts there");
             return Some(Note::new(
                 what,

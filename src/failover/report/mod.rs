@@ -153,9 +153,9 @@ fn report_stalls(
     let (fleet, dead) = (selection.fleet, &selection.declaration.hosts);
     let cluster = LazyCell::new(|| own_cluster(context.system));
     let is_told_by_cluster = |host: &HostName| {
-        cluster.as_ref().is_some_and(|status| {
-            status.has_quorum && status.node(host).is_some_and(|node| node.is_watching)
-        })
+        cluster
+            .as_ref()
+            .is_some_and(|status| status.has_quorum && status.is_watching(host))
     };
     let mut going_on = Vec::new();
     for inventory in fleet.inventories() {

@@ -92,8 +92,7 @@ pub(crate) fn report(
 ) -> Option<ClusterReport> {
     let config = our_config(system)?;
     let status = status(system);
-    let own_node = status.as_ref().and_then(|status| status.node(us));
-    let is_watching = own_node.is_some_and(|node| node.is_watching);
+    let is_watching = status.as_ref().is_some_and(|status| status.is_watching(us));
     Some(ClusterReport {
         lacks_fence_device: is_watching && lacks_fence_device(system),
         members: config.names(),
