@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use crate::core::drbd::links::resource_connected_to;
+use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::names::{DomuName, HostName};
 use crate::core::notes::{StopMark, Takeover};
@@ -91,9 +92,7 @@ pub(super) fn remember_answers(
     inventories: &[&Inventory],
 ) -> RememberedFleet {
     remembered_fleet::update(system, us, |remembered| {
-        for inventory in inventories {
-            remembered.merge(&inventory.remembered);
-        }
+        merge_records(remembered, inventories);
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
             SeenHost::of(inventory).note_in(remembered);
         }
@@ -104,13 +103,25 @@ pub(super) fn remember_answers(
 /// missing from their answers.
 pub(super) fn recall(inventories: &[&Inventory], scopes: &[InventoryScope]) -> RememberedFleet {
     let mut remembered = RememberedFleet::default();
-    for inventory in inventories {
-        remembered.merge(&inventory.remembered);
-    }
+    merge_records(&mut remembered, inventories);
     let asked = scopes.iter().flat_map(|scope| &scope.domus);
     let asked: HashSet<&DomuName> = asked.map(|(domu, _)| domu).collect();
     remembered.keep_only(|domu| asked.contains(domu));
     remembered
+}
+
+/// Saves the records that the other hosts have sent with their answers.
+pub(crate) fn take_records_of_others(system: &dyn System, fleet: &Fleet) {
+    let others = fleet.others.iter().flat_map(|other| &other.answer);
+    remembered_fleet::update(system, &fleet.here.host, |remembered| {
+        merge_records(remembered, &Vec::from_iter(others));
+    });
+}
+
+fn merge_records(remembered: &mut RememberedFleet, inventories: &[&Inventory]) {
+    for inventory in inventories {
+        remembered.merge(&inventory.remembered);
+    }
 }
 
 /// What one host shows of itself.

@@ -97,11 +97,7 @@ fn forget_everywhere(
         }
     }
     // A newer record on another host would bring the domU back.
-    remembered_fleet::update(system, &here.host, |remembered| {
-        for there in fleet.inventories().into_iter().skip(1) {
-            remembered.merge(&there.remembered);
-        }
-    });
+    fleet::memory::take_records_of_others(system, fleet);
     if let Err(why) =
         forget_here(system, here).and_then(|()| keep_stop_for_dead_hosts(system, here, args))
     {
