@@ -31,7 +31,7 @@ use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
-use crate::host::observe::cluster_status::{self, own_cluster};
+use crate::host::observe::cluster_status;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
@@ -151,7 +151,7 @@ fn report_stalls(
     result: &mut FailoverResult,
 ) {
     let (fleet, dead) = (selection.fleet, &selection.declaration.hosts);
-    let cluster = LazyCell::new(|| own_cluster(context.system));
+    let cluster = LazyCell::new(|| cluster_status::status(context.system));
     let is_told_by_cluster = |host: &HostName| {
         cluster
             .as_ref()
@@ -173,8 +173,7 @@ fn report_stalls(
             report_problem(context, Note::new(text, [advice]), result);
         }
     }
-    if !going_on.is_empty() && !stalls::are_left_to(cluster_status::status(context.system).as_ref())
-    {
+    if !going_on.is_empty() && !stalls::are_left_to(cluster.as_ref()) {
         context.out(msg!(
             "Stalled, and will go on: {}",
             join(unique(going_on), ", ")
