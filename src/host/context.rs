@@ -24,6 +24,8 @@ pub struct Environment {
     pub ssh_connection: Option<String>,
     /// `OCF_*`, which Pacemaker sets for a resource agent.
     pub ocf: BTreeMap<String, String>,
+    /// `PCMK_fail_fast`: Pacemaker resets this host when one of its daemons exits.
+    pub fails_fast: bool,
     /// `DRBD_*`, which DRBD sets for a handler.
     pub drbd: BTreeMap<String, String>,
     /// `XENBUS_PATH`: the disk for which Xen runs a hotplug script.
@@ -40,10 +42,13 @@ impl Environment {
             let all = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
             all.filter(|(name, _)| name.starts_with(prefix)).collect()
         };
+        let is_off = |value: &str| ["", "0", "n", "no", "off", "false"].contains(&value);
+        let fail_fast = var("PCMK_fail_fast").or_else(|| var("HA_fail_fast"));
         Environment {
             ssh_original_command: var("SSH_ORIGINAL_COMMAND"),
             ssh_connection: var("SSH_CONNECTION"),
             ocf: with_prefix("OCF_"),
+            fails_fast: fail_fast.is_some_and(|value| !is_off(&value.to_lowercase())),
             drbd: with_prefix("DRBD_"),
             xenbus_path: var("XENBUS_PATH"),
             user: history::invoking_user(var),

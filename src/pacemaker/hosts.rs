@@ -1,25 +1,27 @@
 //! The resource agent `ocf:xen-drbd:hosts`, which runs on every host of our cluster and has no domU.
 //!
-//! It only starts [`after_fence`] in the background, and keeps this host's notes in the cluster up
-//! to date. None of that can make an action fail: Pacemaker would answer a failure by a restart,
-//! and in the end by a fence.
+//! It only starts [`after_fence`] in the background, keeps this host's notes in the cluster up to
+//! date, and watches the [`fencer`]. None of that can make an action fail: Pacemaker would answer a
+//! failure by a restart, and in the end by a fence.
 
-use super::{OcfExit, after_fence, maintenance, old_data, quorum, switches};
+use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, switches};
 use crate::core::cluster::attributes::{
     FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
 };
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
+use crate::core::cluster::status::ClusterStatus;
 use crate::core::message::Message;
+use crate::core::names::HostName;
 use crate::core::status_file::Moment;
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
-use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::fences;
 use crate::msg;
 use crate::power;
-use crate::system::To;
+use crate::system::{System, To};
 
 const META_DATA: &str = include_str!("hosts-meta-data.xml");
 
@@ -39,7 +41,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
                     .say(To::Err, &format!("ocf-exit-reason:{}", why.english()));
                 return OcfExit::Failed as i32;
             }
-            monitor(context)
+            fencer::allow_restart(system).and(monitor(context))
         }
         "stop" => {
             quorum::wait_while_cut_off(system);
@@ -91,11 +93,23 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
 
     switches::monitor(context, &us, &status);
 
-    let Some(own_node) = status.node(&us) else {
+    let noted = update_notes(system, &us, &drbd, &status);
+    // Last, because the end of a fence needs the fencer.
+    noted.and(fencer::restart_if_needed(context, &us, &status))
+}
+
+/// Brings what the cluster has noted of this host up to date.
+fn update_notes(
+    system: &dyn System,
+    us: &HostName,
+    drbd: &DrbdState,
+    status: &ClusterStatus,
+) -> Result<(), Message> {
+    let Some(own_node) = status.node(us) else {
         return Ok(());
     };
     let attributes = cluster_status::attributes(system)?;
-    if own_node.was_fenced || attributes.find(&us, FAILED_OVER).is_some() {
+    if own_node.was_fenced || attributes.find(us, FAILED_OVER).is_some() {
         cluster_notes::end_fence(system, &own_node.name)?;
     }
     if !own_node.has_pending_fence {
@@ -110,17 +124,17 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     }
 
     let unprotected = if drbd.read_errors.is_empty() {
-        unprotected_value(&cluster_status::unprotected_resources(system, &drbd))
+        unprotected_value(&cluster_status::unprotected_resources(system, drbd))
     } else {
         UNKNOWN_RESOURCES.to_string()
     };
     if attributes
-        .find(&us, UNPROTECTED)
+        .find(us, UNPROTECTED)
         .is_none_or(|noted| noted.value != unprotected)
     {
         cluster_notes::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
     }
-    old_data::note_peers_left_behind(system, &us, &drbd, &status, &attributes)?;
+    old_data::note_peers_left_behind(system, us, drbd, status, &attributes)?;
     if attributes.old_data_notes().is_empty() {
         return Ok(());
     }

@@ -38,6 +38,19 @@ cluster_is_ready() { # host
 	on "$1" 'xen-migrate status --fleet'
 }
 
+# The fencer is ended, and its next start alone finds no CIB. /run/fencer.cursor is the end of the system log before that.
+fencer_misses_the_cib() { # host
+	dom0 "$1" 'sh -e' <<-'END' || fail "the fencer of dom0-$1 cannot be replaced"
+		journalctl -q -n 1 --cursor-file=/run/fencer.cursor >/dev/null
+		pid=$(pgrep -o -x pacemaker-fence)
+		program=$(readlink "/proc/$pid/exe")
+		mv "$program" "$program.real"
+		printf '#!/bin/sh\nmv "$0.real" "$0"\nCIB_file=/nonexistent exec "$0"\n' >"$program"
+		chmod 755 "$program"
+		kill "$pid"
+	END
+}
+
 # Each Dom0 gets a BMC that owns its QEMU, and all get the table.
 bmcs_up() {
 	local host table=

@@ -33,7 +33,7 @@ pub(crate) const HOSTS_AGENT: &str = "/usr/lib/ocf/resource.d/xen-drbd/hosts";
 /// turn, and the time is over before the watchdog's turn.
 pub(crate) const FENCING_LEVELS: [(&str, &str); 2] = [
     ("xen-drbd-level-power", FENCE_DEVICE),
-    ("xen-drbd-level-watchdog", "watchdog"),
+    ("xen-drbd-level-watchdog", WATCHDOG_DEVICE),
 ];
 
 /// The name under which Pacemaker calls this program to fence a host.
@@ -42,7 +42,10 @@ pub(crate) const FENCE_AGENT: &str = "fence_xen_drbd";
 /// The ids of our resources in Pacemaker.
 pub(crate) const RESOURCE_IDS: [&str; 2] = [FENCE_DEVICE, "xen-drbd-hosts"];
 
-pub(crate) const FENCE_DEVICE: &str = "xen-drbd-power";
+const FENCE_DEVICE: &str = "xen-drbd-power";
+
+/// The fencer adds it by itself, when it reads that the cluster has a watchdog.
+const WATCHDOG_DEVICE: &str = "watchdog";
 
 /// What Pacemaker's configuration has.
 const RESOURCES: &str = include_str!("resources.xml");
@@ -95,6 +98,14 @@ impl ClusterConfig {
             .iter()
             .map(|member| member.name.clone())
             .collect()
+    }
+
+    pub(crate) fn fence_devices(&self) -> &'static [&'static str] {
+        if self.has_watchdog {
+            &[FENCE_DEVICE, WATCHDOG_DEVICE]
+        } else {
+            &[FENCE_DEVICE]
+        }
     }
 
     pub(crate) fn has_one_network(&self) -> bool {

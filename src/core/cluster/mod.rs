@@ -50,7 +50,7 @@ pub struct ClusterReport {
     /// See [`unattended::is_protected`].
     pub unprotected: Vec<ResourceName>,
     pub fences: Vec<FenceRecord>,
-    /// Pacemaker's fencer on this host does not know our fence device. 0.5.0 does not check that.
+    /// Pacemaker's fencer on this host does not list all fence devices. 0.5.0 does not check that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_fence_device: bool,
 }

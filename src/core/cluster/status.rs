@@ -27,7 +27,8 @@ pub struct ClusterNode {
     pub was_fenced: bool,
     /// The history has a fence that has failed.
     pub has_failed_fence: bool,
-    /// A fence is under way. It goes on when its host rejoins, which is then shown as online.
+    /// A fence is under way, or the history cannot be read. A fence goes on when its host rejoins,
+    /// which is then shown as online.
     #[serde(default)]
     pub has_pending_fence: bool,
 }
@@ -62,6 +63,9 @@ impl ClusterStatus {
         let has_option = |name| elements("cluster_options").any(|it| is_true(it, name));
         let our_resources: Vec<Node<'_, '_>> =
             elements("resource").filter(is_hosts_resource).collect();
+        // The fencer has not answered, and crm_mon succeeds all the same.
+        let lacks_history = elements("fence_history")
+            .any(|it| it.attribute("status").is_some_and(|code| code != "0"));
 
         let mut nodes = Vec::new();
         for element in elements("node").filter(|it| it.has_attribute("online")) {
@@ -88,7 +92,7 @@ impl ClusterStatus {
                     is_watching,
                     was_fenced: has_fence("success"),
                     has_failed_fence: has_fence("failed"),
-                    has_pending_fence: has_pending_fence(&document, element),
+                    has_pending_fence: lacks_history || has_pending_fence(&document, element),
                 });
             }
         }
@@ -148,6 +152,16 @@ impl ClusterStatus {
                 .nodes
                 .iter()
                 .any(|node| node.state == NodeState::Unclean)
+    }
+
+    /// Whether a restart of that host's fencer could lose a fence. The fencers keep their history
+    /// only in memory, and a new one gets it from the others.
+    pub(crate) fn needs_fencer_of(&self, host: &HostName) -> bool {
+        let mut others = self.nodes.iter().filter(|node| !node.name.same_host(host));
+        let is_alone = !others.any(|node| node.state == NodeState::Online);
+        self.nodes
+            .iter()
+            .any(|node| node.has_pending_fence || (node.was_fenced && is_alone))
     }
 
     /// The host that does the failover for all. If it dies, the next one takes its place.
@@ -249,6 +263,34 @@ mod tests {
             status(FENCING, "false", OFFLINE, "").view_of(&beta()),
             ClusterView::Unknown
         );
+    }
+
+    #[test]
+    fn a_history_that_cannot_be_read_may_hide_a_fence() {
+        let is_pending = |history| {
+            let status = status(FENCING, "true", WELL, history);
+            status.node(&beta()).unwrap().has_pending_fence
+        };
+        assert!(is_pending(r#"<fence_history status="102"/>"#));
+        assert!(!is_pending("<fence_history/>"));
+        assert!(!is_pending(""));
+    }
+
+    #[test]
+    fn a_fencer_is_needed_during_a_fence_and_as_the_only_witness_of_one() {
+        let alpha = "alpha".parse().unwrap();
+        for (state, fence, expected) in [
+            (WELL, "failed", false),
+            (WELL, "success", false),
+            (WELL, "pending", true),
+            (LOST, "failed", false),
+            (LOST, "pending", true),
+            (OFFLINE, "success", true),
+        ] {
+            let event = format!(r#"<fence_event target="beta" action="off" status="{fence}"/>"#);
+            let status = status(FENCING, "true", state, &event);
+            assert_eq!(status.needs_fencer_of(&alpha), expected, "{state} {fence}");
+        }
     }
 
     #[test]

@@ -194,9 +194,11 @@ impl Fleet {
             ));
         }
         if report.lacks_fence_device {
-            let what =
-                msg!("Pacemaker has not loaded the fence device, so this host can fence no other");
-            let restart = Advice::Fix("systemctl restart pacemaker".to_string());
+            let what = msg!("Pacemaker does not list its fence devices there, so a fence may fail");
+            let restart = Advice::If(
+                msg!("this lasts for minutes"),
+                "systemctl restart pacemaker".to_string(),
+            );
             return Some(Note::new(what, [restart.on(host)]));
         }
         None

@@ -2,7 +2,7 @@
 
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCE_DEVICE};
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_protected;
 use crate::core::drbd::{Disk, DrbdVersion, Fencing};
@@ -94,7 +94,7 @@ pub(crate) fn report(
     let status = status(system);
     let is_watching = status.as_ref().is_some_and(|status| status.is_watching(us));
     Some(ClusterReport {
-        lacks_fence_device: is_watching && lacks_fence_device(system),
+        lacks_fence_device: is_watching && !has_fence_devices(system, &config).unwrap_or(false),
         members: config.names(),
         has_watchdog: config.has_watchdog,
         installation: cluster_installation::read(system, &config),
@@ -107,11 +107,14 @@ pub(crate) fn report(
     })
 }
 
-/// Whether Pacemaker's fencer answers, and does not know our device. If it cannot read the
-/// configuration in its first seconds, it never tries again, and `crm_mon` does not show that.
-fn lacks_fence_device(system: &dyn System) -> bool {
-    let devices = run_tool(system, "stonith_admin", &["--list-registered"]);
-    devices.is_ok_and(|text| !text.split_whitespace().any(|word| word == FENCE_DEVICE))
+/// Whether Pacemaker's fencer on this host knows the devices. `crm_mon` does not show that.
+pub(crate) fn has_fence_devices(
+    system: &dyn System,
+    config: &ClusterConfig,
+) -> Result<bool, Message> {
+    let listed = run_tool(system, "stonith_admin", &["--list-registered"])?;
+    let is_listed = |device: &&str| listed.lines().any(|line| line.trim() == *device);
+    Ok(config.fence_devices().iter().all(is_listed))
 }
 
 /// The resources of drbd.conf that are not [protected](is_protected).

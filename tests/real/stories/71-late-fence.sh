@@ -91,6 +91,12 @@ writes_are_on a b
 replicas_agree r0
 look
 
+say "--- the standby's fencer starts without the configuration, as after a slow boot"
+fencer_misses_the_cib b
+until_on b "journalctl -q --cursor-file=/run/fencer.cursor -t xen-migrate | grep -q 'fencer .* is restarted' || ! sleep 5" || fail "its fencer is not restarted"
+cluster_is_ready b
+look
+
 say "--- the home hangs, and nobody types anything"
 awaits_a_domain b
 hangs a

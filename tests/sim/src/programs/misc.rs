@@ -50,7 +50,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("brctl" | "bridge", _) => Printed::ok(""),
         (
             "crm_mon" | "cibadmin" | "crm_attribute" | "crm_node" | "stonith_admin" | "systemctl"
-            | "modprobe" | "mkdir" | "ln",
+            | "pkill" | "modprobe" | "mkdir" | "ln",
             args,
         ) => return pacemaker::run(ctx, name, args),
         _ => return None,

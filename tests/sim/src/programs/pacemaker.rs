@@ -109,7 +109,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             lab.put(host, "/sys/class/watchdog/watchdog0/identity", "xen_wdt\n");
         }
         ("mkdir", [.., folder]) => lab.put(host, &format!("{folder}/.keep"), ""),
-        ("systemctl" | "modprobe" | "ln", _) => {}
+        ("systemctl" | "pkill" | "modprobe" | "ln", _) => {}
         _ if is_stopped => return Some(Printed::fail(102, "Connection to the cluster failed\n")),
         ("crm_mon", _) => {
             return Some(Printed::ok(
@@ -137,7 +137,11 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             save_states(lab, &all);
         }
         ("stonith_admin", ["--list-registered"]) => {
-            return Some(Printed::ok("xen-drbd-power\n1 fence device found\n"));
+            return Some(Printed::ok(if lab.file(host, SBD_LINK).is_some() {
+                "xen-drbd-power\nwatchdog\n2 fence devices found\n"
+            } else {
+                "xen-drbd-power\n1 fence device found\n"
+            }));
         }
         ("stonith_admin", ["--confirm", node]) => set_state(lab, node, "fenced").ok()?,
         ("stonith_admin", ["--history", node, "--cleanup", ..]) => match state_of(node)?.as_str() {
