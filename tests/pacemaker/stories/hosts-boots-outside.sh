@@ -2,7 +2,7 @@
 watched_fleet pair
 ./cluster kill $a >/dev/null
 runs_on $b
-rm "$CLUSTER_DIR/$a/enabled"
+rm "$CLUSTER_DIR/$a/pacemaker.enabled"
 boots $a
 has_no_fence() { ! any_crm_mon | grep -q 'status="success"'; }
 any_crm_mon() { ./cluster run $b crm_mon --output-as=xml; }
