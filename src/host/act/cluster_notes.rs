@@ -79,6 +79,11 @@ pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Mess
     // If these stayed, they would hold for the next fence.
     remove_attribute(system, node, FAILED_OVER)?;
     remove_attribute(system, node, EXCEPTED)?;
+    erase_fence_history(system, node)
+}
+
+/// On all hosts of the cluster.
+pub(crate) fn erase_fence_history(system: &dyn System, node: &HostName) -> Result<(), Message> {
     let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];
     run_tool(system, "stonith_admin", &history).map(drop)
 }
