@@ -3,9 +3,7 @@
 //! The fencer waits ten seconds for the CIB at its start. After a slower boot it runs without any
 //! device for good, and every fence fails. Pacemaker starts it again when it exits.
 
-use crate::core::cluster::status::ClusterStatus;
 use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -22,11 +20,7 @@ pub(super) fn allow_restart(system: &dyn System) -> Result<(), Message> {
     delete(system, RESTARTED_MARK)
 }
 
-pub(super) fn restart_if_needed(
-    context: Context<'_>,
-    us: &HostName,
-    status: &ClusterStatus,
-) -> Result<(), Message> {
+pub(super) fn restart_if_needed(context: Context<'_>) -> Result<(), Message> {
     let system = context.system;
     let Some(config) = cluster_status::our_config(system) else {
         return Ok(());
@@ -34,7 +28,12 @@ pub(super) fn restart_if_needed(
     if cluster_status::has_fence_devices(system, &config)? {
         return allow_restart(system);
     }
-    if exists(system, RESTARTED_MARK) || status.needs_fencer_of(us) {
+    if exists(system, RESTARTED_MARK) {
+        return Ok(());
+    }
+    // The fences are kept only in memory, and a new fencer gets them from the others after 30
+    // seconds. If all restart within that time, a failover that is incomplete ends.
+    if cluster_status::status(system).is_none_or(|status| status.may_have_fence()) {
         return Ok(());
     }
     write(system, RESTARTED_MARK, b"")?;
@@ -43,9 +42,13 @@ pub(super) fn restart_if_needed(
             "the fencer has not loaded its devices, and with PCMK_fail_fast its restart would reset this host"
         ));
     }
-    system.log("the fencer has not loaded its devices, and is restarted");
     // A container may have a Pacemaker of its own.
     let own_pid = std::process::id().to_string();
     let words = ["--ns", &own_pid, "--nslist", "ipc", "--exact", PROCESS_NAME];
-    cluster_status::run_tool(system, "pkill", &words).map(drop)
+    if let Err(why) = cluster_status::run_tool(system, "pkill", &words) {
+        allow_restart(system)?;
+        return Err(why);
+    }
+    system.log("the fencer has not loaded its devices, and is restarted");
+    Ok(())
 }

@@ -95,7 +95,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
 
     let noted = update_notes(system, &us, &drbd, &status);
     // Last, because the end of a fence needs the fencer.
-    noted.and(fencer::restart_if_needed(context, &us, &status))
+    noted.and(fencer::restart_if_needed(context))
 }
 
 /// Brings what the cluster has noted of this host up to date.

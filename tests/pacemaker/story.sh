@@ -60,11 +60,13 @@ join_lab_and_cluster() {
 	for agent in domu hosts fence_xen_drbd; do
 		mkdir -p "$dir/agents" && ln -sf "$built/xen-drbd" "$dir/agents/$agent"
 	done
+	# The fencer is real, and the lab refuses this program.
+	ln -sf /usr/bin/pkill "$dir/agents"
 	# Where the plug is pulled, nobody is left to hear how the agent ended.
 	cat >"$AGENT" <<-END
 		#!/bin/sh
 		host=$dir/hosts/hosts/\$(uname -n)
-		export PATH="\$host/bin:\$PATH" XEN_DRBD_ROOT="\$host/root"
+		export PATH="$dir/agents:\$host/bin:\$PATH" XEN_DRBD_ROOT="\$host/root"
 		code=0
 		$dir/agents/\${0##*/} "\$@" || code=\$?
 		[ \$code != 137 ] || sleep 60

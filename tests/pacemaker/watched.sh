@@ -28,8 +28,6 @@ equip() {
 		wrap "$ROOTS/$1/bin/$tool" "run $1 /usr/sbin/$tool"
 	done
 	wrap "$ROOTS/$1/bin/certutil" "run $1 /usr/bin/certutil"
-	rm "$ROOTS/$1/bin/pkill"
-	wrap "$ROOTS/$1/bin/pkill" "run $1 /usr/bin/pkill"
 }
 
 # $1: the path of a program. $2: the words for `cluster` that it stands for.

@@ -154,14 +154,17 @@ impl ClusterStatus {
                 .any(|node| node.state == NodeState::Unclean)
     }
 
-    /// Whether a restart of that host's fencer could lose a fence. The fencers keep their history
-    /// only in memory, and a new one gets it from the others.
-    pub(crate) fn needs_fencer_of(&self, host: &HostName) -> bool {
-        let mut others = self.nodes.iter().filter(|node| !node.name.same_host(host));
-        let is_alone = !others.any(|node| node.state == NodeState::Online);
-        self.nodes
-            .iter()
-            .any(|node| node.has_pending_fence || (node.was_fenced && is_alone))
+    pub(crate) fn are_all_online(&self) -> bool {
+        self.nodes.iter().all(|it| it.state == NodeState::Online)
+    }
+
+    /// Whether a fence may stand or be under way. That of an absent host may be known only to the
+    /// others so far.
+    pub(crate) fn may_have_fence(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let is_absent = matches!(node.state, NodeState::Offline | NodeState::Pending);
+            is_absent || node.was_fenced || node.has_pending_fence
+        })
     }
 
     /// The host that does the failover for all. If it dies, the next one takes its place.
@@ -277,19 +280,18 @@ mod tests {
     }
 
     #[test]
-    fn a_fencer_is_needed_during_a_fence_and_as_the_only_witness_of_one() {
-        let alpha = "alpha".parse().unwrap();
+    fn only_hosts_that_are_online_or_await_their_fence_show_that_none_stands() {
         for (state, fence, expected) in [
             (WELL, "failed", false),
-            (WELL, "success", false),
+            (WELL, "success", true),
             (WELL, "pending", true),
             (LOST, "failed", false),
             (LOST, "pending", true),
-            (OFFLINE, "success", true),
+            (OFFLINE, "failed", true),
         ] {
             let event = format!(r#"<fence_event target="beta" action="off" status="{fence}"/>"#);
             let status = status(FENCING, "true", state, &event);
-            assert_eq!(status.needs_fencer_of(&alpha), expected, "{state} {fence}");
+            assert_eq!(status.may_have_fence(), expected, "{state} {fence}");
         }
     }
 

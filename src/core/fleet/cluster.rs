@@ -195,11 +195,14 @@ impl Fleet {
         }
         if report.lacks_fence_device {
             let what = msg!("Pacemaker does not list its fence devices there, so a fence may fail");
-            let restart = Advice::If(
-                msg!("this lasts for minutes"),
-                "systemctl restart pacemaker".to_string(),
-            );
-            return Some(Note::new(what, [restart.on(host)]));
+            // A Pacemaker that restarts forgets the hosts that are lost or fenced.
+            let advice = if status.are_all_online() {
+                let restart = "systemctl restart pacemaker".to_string();
+                Advice::If(msg!("this lasts for minutes"), restart)
+            } else {
+                Advice::See("stonith_admin --list-registered".to_string())
+            };
+            return Some(Note::new(what, [advice.on(host)]));
         }
         None
     }

@@ -92,8 +92,9 @@ replicas_agree r0
 look
 
 say "--- the standby's fencer starts without the configuration, as after a slow boot"
+until_on b '[ ! -e /run/xen-migrate/restarted-fencer ]' || fail "a restart at its boot has not helped"
 fencer_misses_the_cib b
-until_on b "journalctl -q --cursor-file=/run/fencer.cursor -t xen-migrate | grep -q 'fencer .* is restarted' || ! sleep 5" || fail "its fencer is not restarted"
+until_on b "journalctl -q --cursor-file=/run/fencer.cursor | grep -q 'fencer .* is restarted' || ! sleep 5" || fail "its fencer is not restarted"
 cluster_is_ready b
 look
 
