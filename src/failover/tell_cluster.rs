@@ -132,7 +132,7 @@ pub(super) fn confirm_deaths(
 pub(super) fn take_back_death(system: &dyn System, host: &HostName) -> Result<(), Message> {
     let status = own_cluster(system).unwrap_or_default();
     match status.node(host) {
-        Some(node) if node.was_fenced => cluster_notes::end_fence(system, &node.name),
+        Some(node) if node.may_be_fenced() => cluster_notes::end_fence(system, &node.name),
         _ => Ok(()),
     }
 }

@@ -20,7 +20,7 @@ use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::status_file::Moment;
 use crate::failover;
-use crate::host::act::cluster_notes::{self, end_fence, erase_fence_history};
+use crate::host::act::cluster_notes::{self, end_fence};
 use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::inspect::drbd_state;
@@ -191,16 +191,12 @@ pub(crate) fn end_fence_of_caller(system: &dyn System, host: &HostName) -> Optio
             has_quorum: false,
         });
     };
-    let succeeds =
-        |result: Result<(), Message>| result.inspect_err(|why| system.log(&why.english())).is_ok();
     let is_clear = match status.node(host) {
         // With a watchdog, this fence completes by itself, although the host has booted.
         Some(node) if node.state == NodeState::Unclean || node.has_pending_fence => false,
-        Some(node) if node.was_fenced => succeeds(end_fence(system, &node.name)),
-        // A fencer that has just started does not show the fences that the others keep.
-        Some(node) if node.state != NodeState::Online => {
-            succeeds(erase_fence_history(system, &node.name))
-        }
+        Some(node) if node.may_be_fenced() => end_fence(system, &node.name)
+            .inspect_err(|why| system.log(&why.english()))
+            .is_ok(),
         _ => true,
     };
     Some(FenceReport {

@@ -50,6 +50,12 @@ impl ClusterNode {
     pub(crate) fn has_vote(&self) -> bool {
         matches!(self.state, NodeState::Online | NodeState::Pending)
     }
+
+    /// A fencer that has just started lacks the history that the others keep. So an absent host
+    /// may be fenced without `was_fenced`.
+    pub(crate) fn may_be_fenced(&self) -> bool {
+        self.was_fenced || matches!(self.state, NodeState::Offline | NodeState::Pending)
+    }
 }
 
 impl ClusterStatus {
@@ -158,13 +164,10 @@ impl ClusterStatus {
         self.nodes.iter().all(|it| it.state == NodeState::Online)
     }
 
-    /// Whether a fence may stand or be under way. That of an absent host may be known only to the
-    /// others so far.
+    /// Whether a fence may stand or be under way.
     pub(crate) fn may_have_fence(&self) -> bool {
-        self.nodes.iter().any(|node| {
-            let is_absent = matches!(node.state, NodeState::Offline | NodeState::Pending);
-            is_absent || node.was_fenced || node.has_pending_fence
-        })
+        let mut nodes = self.nodes.iter();
+        nodes.any(|node| node.may_be_fenced() || node.has_pending_fence)
     }
 
     /// The host that does the failover for all. If it dies, the next one takes its place.

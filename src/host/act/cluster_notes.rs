@@ -73,17 +73,15 @@ fn author_and_time(system: &dyn System, us: &HostName) -> String {
     format!("{us} {}", Moment::from(system.now()))
 }
 
-/// Makes the cluster forget the fence, because its host may run domUs again.
+/// Makes the cluster forget any fence of this host, because it may run domUs again.
 pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Message> {
-    system.log(&format!("{node} may be up, so its fence no longer counts"));
     // If these stayed, they would hold for the next fence.
     remove_attribute(system, node, FAILED_OVER)?;
     remove_attribute(system, node, EXCEPTED)?;
-    erase_fence_history(system, node)
-}
-
-/// On all hosts of the cluster.
-pub(crate) fn erase_fence_history(system: &dyn System, node: &HostName) -> Result<(), Message> {
     let history = ["--history", node.as_str(), "--cleanup", "--broadcast"];
-    run_tool(system, "stonith_admin", &history).map(drop)
+    run_tool(system, "stonith_admin", &history)?;
+    system.log(&format!(
+        "{node} may be up, so its fence no longer counts, if it had one"
+    ));
+    Ok(())
 }
