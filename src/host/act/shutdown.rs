@@ -65,6 +65,7 @@ pub(crate) fn shut_down_guest(
     let until = system.clock() + timeout;
     let mut asked_id = None;
     let mut powered_off_at = None;
+    let mut destroyed_id = None;
     loop {
         // This is read before the domains are listed. If a reboot ends in between, its new domain
         // is in the list, so the guest is never taken for gone.
@@ -79,10 +80,15 @@ pub(crate) fn shut_down_guest(
                 asked_id = Some(domain.id);
                 continue;
             }
-            Some(domain) if domain.state.shutdown == Some(ShutdownReason::Poweroff) => {
+            Some(domain)
+                if domain.state.shutdown == Some(ShutdownReason::Poweroff)
+                    && destroyed_id != Some(domain.id) =>
+            {
                 let since = *powered_off_at.get_or_insert(system.clock());
                 if system.clock() > since + POWERED_OFF_TIMEOUT {
-                    actions::destroy(system, toolstack, domain.id, &domain.name)?;
+                    // On a busy host its own `xl` is still at work, and may be the one to finish.
+                    xen::destroy(system, toolstack, domain.id, &domain.name)?;
+                    destroyed_id = Some(domain.id);
                     continue;
                 }
             }
