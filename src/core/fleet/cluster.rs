@@ -195,14 +195,16 @@ impl Fleet {
         }
         if report.lacks_fence_device {
             let what = msg!("Pacemaker does not list its fence devices there, so a fence may fail");
-            // A Pacemaker that restarts forgets the hosts that are lost or fenced.
-            let advice = if status.are_all_online() {
+            if status.are_all_online() {
                 let restart = "systemctl restart pacemaker".to_string();
-                Advice::If(msg!("this lasts for minutes"), restart)
-            } else {
-                Advice::See("stonith_admin --list-registered".to_string())
-            };
-            return Some(Note::new(what, [advice.on(host)]));
+                let advice = Advice::If(msg!("this lasts for minutes"), restart);
+                return Some(Note::new(what, [advice.on(host)]));
+            }
+            let wait = Advice::Do(msg!(
+                "Do not restart Pacemaker until all hosts are back: it would forget which are lost or fenced."
+            ));
+            let see = Advice::See("stonith_admin --list-registered".to_string());
+            return Some(Note::new(what, [wait, see.on(host)]));
         }
         None
     }
