@@ -67,6 +67,9 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
     }?;
     if matches!(exit, Exit::Done | Exit::PartlyFailed) && changes_domu_list(verb) {
         standby::send::sync_after_command(context);
+        if matches!(verb, XenMigrateVerb::Start(_) | XenMigrateVerb::Restart(_)) {
+            standby::send::warn_of_untold_standbys(context);
+        }
     }
     Ok(exit.code())
 }

@@ -9,7 +9,6 @@
 //! migration has yet to restore, and a "look" is a round of the daemon.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal};
 use crate::core::names::{DomuName, join};
@@ -77,12 +76,9 @@ struct DomuLabels {
 
 impl DomuLabels {
     fn of(domu: &Domu<'_>) -> DomuLabels {
-        let diagnostics = domu.diagnostics();
         DomuLabels {
             domu: domu.name.clone(),
-            is_critical: diagnostics
-                .iter()
-                .any(|diagnostic| diagnostic.severity == Severity::Critical),
+            is_critical: domu.is_critical(),
             state: domu.state(),
             drbd: domu.drbd_health(),
         }

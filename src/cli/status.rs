@@ -10,6 +10,7 @@ States:
   away           on HOST, by the state file of this host; --fleet looks there
   migrating      a migration is in progress
   interrupted    a migration has ended halfway: xen-migrate recover
+  frozen         on HOST, but DRBD holds back its writes
   stopped        on no host
   off            stopped on purpose, by xen-migrate stop
   not found      only an entry in the table has this name

@@ -50,6 +50,18 @@ impl Advice {
         Advice::If(msg!("the disk has been replaced"), command)
     }
 
+    /// For replicas that have lost their volumes, which `drbdadm` cannot make anew.
+    pub(crate) fn rebuild_disks(resources: &[&ResourceName], host: &HostName) -> Advice {
+        let (condition, disk) = match resources {
+            [only] => (msg!("its logical volume is gone"), only.as_str()),
+            _ => (msg!("their logical volumes are gone"), "ALL"),
+        };
+        Advice::If(
+            condition,
+            format!("xen-migrate disk rebuild {disk} --on {host}"),
+        )
+    }
+
     /// For resources that are down, and may have no metadata yet.
     pub(crate) fn bring_up_on_new_disks(resources: &[&ResourceName]) -> Advice {
         let names = join(resources, " ");

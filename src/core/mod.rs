@@ -155,6 +155,7 @@ pub mod former_replica;
 pub(crate) mod health;
 pub(crate) mod history;
 pub mod inventory;
+pub mod last_primary;
 pub(crate) mod lifecycle;
 pub mod lock_holder;
 pub(crate) mod login;

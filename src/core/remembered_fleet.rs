@@ -1,8 +1,8 @@
 //! What a host remembers of all hosts: which there are, and which guests each was running.
 //!
 //! A dead host cannot name its peers, so without this it would hide the hosts behind it. The
-//! records travel with the lists and the inventories. They only tell whom to ask and what to miss,
-//! and never permit a start.
+//! records travel with the lists and the inventories. They tell whom to ask, what to miss, and which
+//! names another host has taken. They never permit a start that DRBD does not.
 //!
 //! Whoever sees a host differ from its record raises the record's *serial*, and the higher serial
 //! wins. So no clock matters, and a host that has lost its files overtakes its old record.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::advice::Advice;
 use crate::core::file_error::printable;
-use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::notes::StopMark;
 use crate::msg;
 
@@ -40,6 +40,31 @@ struct RememberedHost {
     /// For those of `domus` whose last mark there is a `start`, its serial. They drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
+    /// The domUs that it has run while a host without their disks had a guest of the same name, each
+    /// with its resources. Only the host itself notes them. Releases before 0.7.0 drop this.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    beside_namesakes: BTreeMap<DomuName, Vec<ResourceName>>,
+}
+
+/// A guest of this host, for telling it from others of its name.
+pub(crate) struct OwnGuest<'a> {
+    pub name: &'a DomuName,
+    pub resources: Vec<ResourceName>,
+    /// The other hosts that have one of its disks, or had it before a move.
+    pub disk_hosts: Vec<HostName>,
+}
+
+impl RememberedHost {
+    /// Whether the guest of that name on this record's `host` is another one.
+    fn has_namesake_of(&self, host: &HostName, guest: &OwnGuest<'_>) -> bool {
+        let has_its_disks = has_host(&guest.disk_hosts, host);
+        match self.beside_namesakes.get(guest.name) {
+            Some(resources) => {
+                !has_its_disks || !resources.iter().any(|it| guest.resources.contains(it))
+            }
+            None => !has_its_disks && self.domus.contains(guest.name),
+        }
+    }
 }
 
 impl RememberedFleet {
@@ -85,6 +110,52 @@ impl RememberedFleet {
             record.serial = record.serial.saturating_add(1);
             record.starts = starts;
         }
+    }
+
+    /// Notes which of the `running` guests of `us` have a namesake now. The note of one that is down
+    /// stays for as long as it `has_config`.
+    pub(crate) fn note_namesakes(
+        &mut self,
+        us: &HostName,
+        running: &[OwnGuest<'_>],
+        has_config: impl Fn(&DomuName) -> bool,
+    ) {
+        let before = self.0.get(us).map(|own| own.beside_namesakes.clone());
+        let mut noted = before.unwrap_or_default();
+        noted.retain(|domu, _| has_config(domu));
+        for guest in running {
+            if self.host_with_namesake(us, guest).is_some() {
+                noted.insert(guest.name.clone(), guest.resources.clone());
+            } else {
+                noted.remove(guest.name);
+            }
+        }
+        let record = self.0.entry(us.clone()).or_default();
+        if record.beside_namesakes != noted {
+            record.serial = record.serial.saturating_add(1);
+            record.beside_namesakes = noted;
+        }
+    }
+
+    /// The host that has started a guest of this name on other disks, unless this guest has run
+    /// beside it. That may be the same guest, restored from a backup.
+    pub(crate) fn host_with_new_namesake(
+        &self,
+        us: &HostName,
+        guest: &OwnGuest<'_>,
+    ) -> Option<&HostName> {
+        let has_run_beside = self.0.iter().any(|(host, record)| {
+            record.beside_namesakes.contains_key(guest.name)
+                && (host == us || !record.has_namesake_of(host, guest))
+        });
+        self.host_with_namesake(us, guest)
+            .filter(|_| !has_run_beside)
+    }
+
+    fn host_with_namesake(&self, us: &HostName, guest: &OwnGuest<'_>) -> Option<&HostName> {
+        let mut others = self.0.iter().filter(|(host, _)| !host.same_host(us));
+        let (host, _) = others.find(|(host, record)| record.has_namesake_of(host, guest))?;
+        Some(host)
     }
 
     /// Whether the host was last seen with the domU, after a `start` that is newer than this `stop`.
@@ -250,6 +321,34 @@ mod tests {
 
         fleet.forget_domu(&web);
         assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
+    }
+
+    #[test]
+    fn a_name_is_taken_unless_the_guest_has_run_beside_its_namesake() {
+        let web: DomuName = "web".parse().unwrap();
+        let guest = |resource, standby| OwnGuest {
+            name: &web,
+            resources: names(resource),
+            disk_hosts: names(standby),
+        };
+        let (old, restored) = (guest("old", "a b"), guest("new", "c d"));
+        let mut fleet = chain();
+        assert_eq!(fleet.host_with_new_namesake(&host("a"), &old), None);
+
+        fleet.note(&host("c"), names("b d"), names("web"));
+        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        // It stays taken while the restored guest is down, and its own standby may start that.
+        fleet.note(&host("c"), names("b d"), names(""));
+        fleet.note_namesakes(&host("c"), &[], |_| true);
+        assert_eq!(
+            fleet.host_with_new_namesake(&host("a"), &old),
+            Some(&host("c"))
+        );
+        assert_eq!(fleet.host_with_new_namesake(&host("c"), &restored), None);
+        assert_eq!(fleet.host_with_new_namesake(&host("d"), &restored), None);
+
+        fleet.note_namesakes(&host("b"), &[guest("old", "a")], |_| true);
+        assert_eq!(fleet.host_with_new_namesake(&host("a"), &old), None);
     }
 
     #[test]

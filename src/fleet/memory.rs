@@ -11,6 +11,7 @@ use crate::core::notes::{StopMark, Takeover};
 use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Domain;
+use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::Peers;
@@ -42,6 +43,7 @@ pub(crate) fn remember_this_host(
                 marks: &placement::marks(system),
             };
             seen.note_in(remembered);
+            namesakes::note_own(system, host_state, remembered);
         }
     })
 }
@@ -86,7 +88,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
 }
 
 /// Notes what the hosts have answered when they were asked about all their domUs.
-pub(super) fn remember_answers(
+pub(crate) fn remember_answers(
     system: &dyn System,
     us: &HostName,
     inventories: &[&Inventory],

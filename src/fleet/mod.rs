@@ -6,10 +6,12 @@ mod dependents;
 mod elsewhere;
 mod local;
 pub(crate) mod memory;
+pub(crate) mod namesakes;
 pub(crate) mod own_inventory;
 pub(crate) mod survivors;
 mod table_faults;
 mod unknown_names;
+pub(crate) mod witness;
 
 pub(crate) use ask::{
     FleetRequest, WithoutKey, ask, ask_all, ask_all_except_failed, ask_for_snapshots,

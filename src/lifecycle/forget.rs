@@ -15,7 +15,7 @@ use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::history::Operation;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::notes::DomuNotes;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::similar::did_you_mean;
@@ -23,7 +23,8 @@ use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{
-    autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
+    autostart_files, config_copies, domu_lists, domu_notes, last_primaries, remembered_fleet,
+    status_file,
 };
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
@@ -59,18 +60,22 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .collect();
     // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
-    let exit = if is_remembered || snapshots.iter().copied().any(has_something_to_forget) {
-        forget_everywhere(context, &fleet, here, &snapshots, args)?
-    } else {
-        context.out(msg!("Nothing to forget of {}.", domu));
-        let known = fleet::known_domus(context, &locked.host_state);
-        if !known.contains(domu)
-            && let Some(advice) = did_you_mean(domu.as_str(), &known)
-        {
-            context.out(advice.to_message());
-        }
-        Exit::Done
-    };
+    let was_in_use = last_primaries::read(context.system)
+        .keys()
+        .any(|name| is_disk_of(here, name));
+    let exit =
+        if is_remembered || was_in_use || snapshots.iter().copied().any(has_something_to_forget) {
+            forget_everywhere(context, &fleet, here, &snapshots, args)?
+        } else {
+            context.out(msg!("Nothing to forget of {}.", domu));
+            let known = fleet::known_domus(context, &locked.host_state);
+            if !known.contains(domu)
+                && let Some(advice) = did_you_mean(domu.as_str(), &known)
+            {
+                context.out(advice.to_message());
+            }
+            Exit::Done
+        };
     for snapshot in snapshots {
         print_operator_files(context, snapshot);
     }
@@ -285,8 +290,14 @@ fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuNotes {
     }
 }
 
+/// A guest that no config names is known by the name of its disk.
+fn is_disk_of(here: &DomuSnapshot, resource: &ResourceName) -> bool {
+    resource.as_str() == here.domu.as_str() || here.resources().any(|own| own == resource)
+}
+
 fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {
     snapshot.state_entry.is_some()
+        || !snapshot.listed_homes.is_empty()
         || snapshot.config.found().is_some_and(ConfigSnapshot::is_copy)
         || snapshot
             .notes
@@ -303,6 +314,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     }
     domu_lists::forget(system, domu)?;
     remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
+    last_primaries::update(system, |all| all.retain(|name, _| !is_disk_of(here, name)));
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.remove_entry(domu))?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.

@@ -214,6 +214,7 @@ pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
         (Some(_), _) if domu.has_primary_on_unseen_host() => Err(host_unreachable(domu)),
         (Some(runner), _) => check_runner(domu, runner),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
+        (None, _) if domu.may_only_be_on_dead_hosts() => check_stopped(domu),
         // No host that has answered has the domU, but another one may.
         (None, _) => Err(host_unreachable(domu)),
     }

@@ -18,6 +18,7 @@ use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::peers::roles;
 use crate::host::store::fences;
 use crate::msg;
 use crate::power;
@@ -79,6 +80,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = drbd_state(system, &us);
+    roles::note_without_domains(system, &drbd);
     let stalls = stalls::abandoned(system, &drbd);
     if after_fence::is_running(system) {
         // That process may be busy for minutes with an earlier death.

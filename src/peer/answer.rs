@@ -10,7 +10,7 @@ use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::fencing::DataState;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
 use crate::core::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ pub enum Answer {
     /// The answer to `Probe`: whether each host can be reached, in the order of the request.
     #[serde(rename = "heard")]
     Probed(Vec<(HostName, Reachability)>),
+    /// The answer to `RunningOn`.
+    Running(Vec<DomuName>),
     /// The answer to `Absences`: the answering host's own view of those resources.
     Absences(Vec<SurvivorView>),
     /// The answer to `Outdate`: the state of the data afterwards.

@@ -44,6 +44,15 @@ impl RemoteHost<'_> {
         }
     }
 
+    /// Asks which domUs run on a host that only the peer can reach.
+    pub(crate) fn running_on(&self, host: &HostName) -> Result<Vec<DomuName>, PeerError> {
+        let call = self.build_call(RequestKind::RunningOn { host: host.clone() }, 60);
+        match self.read_answer(self.system.run(&call))? {
+            Answer::Running(domus) => Ok(domus),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     /// Asks for the peer's snapshot of a domU, which is to show these resources too.
     pub fn inspect(
         &self,

@@ -7,6 +7,7 @@
 //! its digest. It tells the next sync whether another transfer is *due*.
 
 use super::{copies, own_list};
+use crate::core::command::OwnCommand;
 use crate::core::domu_list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::links;
@@ -29,6 +30,7 @@ use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
+use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
@@ -75,6 +77,23 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
     }
 }
 
+/// Warns of each standby that has not got the last list. It would fail over by an earlier one.
+pub(crate) fn warn_of_untold_standbys(context: Context<'_>) {
+    for (host, delivery) in &domu_lists::read_own(context.system).deliveries {
+        if let DeliveryResult::Failed(why) = &delivery.result {
+            let text = msg!(
+                "Warning: {} was not told, and has an old list for a failover: {}",
+                host,
+                why
+            );
+            let retry = OwnCommand::CheckSync.as_fix_if(msg!("{} is reachable again", host));
+            context
+                .console
+                .print_with_advice(To::Warning, &text, &[retry], ADVICE_INDENT);
+        }
+    }
+}
+
 /// Brings this host's list up to date and sends it. A success clears the saved failure of a sync.
 pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     derive_and_send(context, cause)?;
@@ -90,6 +109,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     let lock = domu_lists::lock_own(system)?;
     let host_state = inspect_host(context)?;
+    peers::roles::note(system, &host_state);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());

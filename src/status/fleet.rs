@@ -13,9 +13,10 @@ use crate::core::diagnostic::Diagnostic;
 use crate::core::diagnostic::Severity;
 use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{DiskOnHost, Domu, DomuProblem, Fleet, Location};
+use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
+use crate::fleet::witness::ask_witnesses_for_guests;
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -31,7 +32,8 @@ pub(super) fn run(
     report: &mut ProblemReport,
 ) -> CommandResult {
     let named = super::named_domus(&args.domus)?;
-    let fleet = ask_and_confirm(context, &named)?;
+    let mut fleet = ask_and_confirm(context, &named)?;
+    ask_witnesses_for_guests(context.system, &mut fleet);
     let all_domus = fleet.domus_including(&named);
     let missing = MissingHosts::new(context.system, &fleet, &all_domus);
     // Also find what would stay down if one of the hosts died now.
@@ -45,7 +47,9 @@ pub(super) fn run(
     }
     *report = problems(&fleet, &domus, &missing, args.host.as_ref());
     rehearsal::add_to_report(report, &rehearsal, &fleet);
-    report.add_unseen_outages(fleet.unseen_outages(|host| is_selected(host, args.host.as_ref())));
+    let is_shown = |host: &HostName| is_selected(host, args.host.as_ref());
+    let unlisted = fleet.unlisted_down_guests(&all_domus, is_shown);
+    report.add_unlisted_down_guests(&unlisted);
     let unknown = fleet.unknown_domus(&named);
     if !fleet.have_all_answered() {
         for name in &unknown {
@@ -56,6 +60,9 @@ pub(super) fn run(
     }
     if named.is_empty() {
         add_hosts_not_included(report, &fleet, args.host.as_ref());
+        report
+            .problems
+            .extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
         let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
             Subject::Host(host) => is_selected(host, args.host.as_ref()),
             _ => true,
@@ -67,6 +74,7 @@ pub(super) fn run(
                 .filter(is_about_shown_host),
         );
     }
+    report.add_unexplained_alarms();
     if args.json {
         let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
         json::print_fleet(context, &fleet, &domus, &missing, risks, Some(report))?;
@@ -93,7 +101,7 @@ pub(super) fn run(
         }
         report.print(context);
         if named.is_empty() && args.host.is_none() {
-            super::summary::print(context, args, &fleet, &domus, report);
+            super::summary::print(context, args, &fleet, report);
         }
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
@@ -143,10 +151,8 @@ fn ask_and_confirm(context: Context<'_>, named: &[DomuName]) -> CommandResult<Fl
 /// seems to run twice.
 fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     fleet.domus_including(named).iter().any(|domu| {
-        let is_critical =
-            |found: &DomuProblem| found.problem.severity(&domu.state()) == Severity::Critical;
         matches!(domu.location, Location::RunningTwice(_))
-            || (fleet.have_all_answered() && domu.problems().iter().any(is_critical))
+            || (fleet.have_all_answered() && domu.is_critical())
     })
 }
 
@@ -223,7 +229,7 @@ pub(super) fn problems<'a>(
             .map(|it| (it.host.clone(), it.notifier.clone()))
             .collect(),
     });
-    // This adds the states of the domUs, which decide how urgent their problems are.
+    // This adds the verdicts on the domUs, which decide how urgent their problems are.
     report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;

@@ -56,6 +56,7 @@ pub(super) fn run(
     for problem in &config_problems_here {
         report.add_host_problem(&here.host, problem, reader);
     }
+    report.add_unexplained_alarms();
 
     // Print the domUs and the problems.
     if !args.json {

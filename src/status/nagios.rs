@@ -54,37 +54,33 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     }
 }
 
-/// The alerts of a report: its outages, and then its problems. An *outage* is a domU that is or may
-/// be down although no problem says so. A person sees that in the table, but monitoring does not.
+/// The alerts of a report: its alarms, and then its problems.
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
-    let is_unreachable = |outage: &&Diagnostic| {
-        matches!(
-            report.state_of_subject(outage),
-            None | Some(DomuState::Unreachable)
-        )
+    let is_unreachable = |alarm: &Diagnostic| {
+        let domu = alarm.subject.domu();
+        domu.and_then(|domu| report.state_of(domu.as_str())) == Some(&DomuState::Unreachable)
     };
-    let (unreachable_outages, other_outages): (Vec<_>, Vec<_>) =
-        report.outages.iter().partition(is_unreachable);
+    let (unreachable, others): (Vec<_>, Vec<_>) =
+        report.alarms().into_iter().partition(is_unreachable);
     let mut alerts = Vec::new();
     // The domUs whose hosts do not answer all have the same text, so they share one alert.
-    if let Some(first) = unreachable_outages.first() {
-        let domus = unreachable_outages
-            .iter()
-            .filter_map(|outage| outage.subject.domu());
+    if let Some(first) = unreachable.first() {
+        let domus = unreachable.iter().filter_map(|alarm| alarm.subject.domu());
         let subject = Subject::Domus(domus.cloned().collect());
         alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
     }
-    alerts.extend(other_outages.into_iter().chain(&report.problems).cloned());
+    alerts.extend(others);
+    alerts.extend_from_slice(&report.problems);
     alerts
 }
 
 /// The performance data of `status`.
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
     let count = |matches: fn(&DomuSummary) -> bool| {
-        report.domus.iter().filter(|domu| matches(domu)).count()
+        report.listed_domus().filter(|domu| matches(domu)).count()
     };
     vec![
-        ("domus", report.domus.len()),
+        ("domus", count(|_| true)),
         ("running", count(is_running)),
         // An `Away` domU is on a host that was not asked, so it is not known to run.
         ("away", count(|domu| domu.state == DomuState::Away)),

@@ -44,7 +44,8 @@ pub(super) fn notify(
     let before = system.read(Path::new(NOTIFIED_FILE)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
     let reported_keys: BTreeSet<&str> = before.lines().collect();
-    let problems = report.problems.iter().chain(&report.outages);
+    let alarms = report.alarms();
+    let problems = report.problems.iter().chain(&alarms);
     let current: Vec<String> = problems.map(key_of).collect();
     // Without `--fleet`, or for named domUs, this host has nobody to agree with.
     let is_of_all = args.domus.iter().all(|word| word == "ALL");
@@ -92,13 +93,7 @@ pub(super) fn notify(
     }
     let is_news = |problem: &Diagnostic| new_keys.contains(&key_of(problem));
     let mut news: Vec<String> = report.by_cause(is_news).iter().map(text_of).collect();
-    news.extend(
-        report
-            .outages
-            .iter()
-            .filter(|outage| is_news(outage))
-            .map(text_of),
-    );
+    news.extend(alarms.iter().filter(|alarm| is_news(alarm)).map(text_of));
 
     if args.resolved {
         // Look at the problems that were reported before and are not found now.

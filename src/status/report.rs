@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::exit::Exit;
 use crate::core::fleet::{
-    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, join_by_cause,
+    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, Verdict, join_by_cause,
 };
 use crate::core::inventory::HostProblem;
 use crate::core::inventory::notifier::Notifier;
@@ -36,10 +36,7 @@ pub(super) struct ProblemReport {
     cut_off_hosts: BTreeMap<usize, HostName>,
     /// The hosts that were asked. `None` without `--fleet`.
     pub fleet: Option<ReportedFleet>,
-    /// The domUs that are or may be down although no entry says so ([`Domu::unreported_outage`]).
-    /// A person sees them in the table, so they are only for monitoring.
-    pub outages: Vec<Diagnostic>,
-    /// The domUs of the table.
+    /// Each guest once, with its verdict.
     pub domus: Vec<DomuSummary>,
 }
 
@@ -50,13 +47,18 @@ pub(super) struct ReportedFleet {
     pub others: Vec<(HostName, Option<Notifier>)>,
 }
 
-/// The state of one domU of the table, for monitoring.
+/// One guest, for monitoring and the summary.
 pub(super) struct DomuSummary {
     pub name: DomuName,
+    pub verdict: Verdict,
     pub state: DomuState,
     pub drbd: DrbdHealth,
     /// A host that has the domU's disks was asked, and has not answered.
     pub has_unanswered_disk_host: bool,
+    /// `false`: only the records of a missing host have it, so the table has no line for it.
+    pub is_listed: bool,
+    /// One of its problems says that it is down.
+    is_outage_told: bool,
 }
 
 impl ProblemReport {
@@ -112,8 +114,8 @@ impl ProblemReport {
     /// Whether the domU does what it should, on disks that are replicated.
     pub(super) fn is_well(&self, domu: &Domu<'_>) -> bool {
         let is_at_rest = matches!(
-            domu.state(),
-            DomuState::Running | DomuState::Away | DomuState::Off
+            domu.verdict(),
+            Verdict::Running | Verdict::NotAsked | Verdict::Off
         );
         let has_problem = self
             .problems
@@ -148,11 +150,15 @@ impl ProblemReport {
         }
     }
 
-    /// Adds problems of domUs. Call `add_domus` first, because each entry needs its domU's state.
+    /// Adds problems of domUs. Call `add_domus` first, because each entry needs its domU's verdict.
     pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
         for found in problems {
-            let state = self.state_of(found.domu.as_str());
-            let entry = found.diagnostic(state.unwrap_or(&DomuState::Unknown), reader);
+            let mut verdict = Verdict::Down;
+            if let Some(domu) = self.domus.iter_mut().find(|it| it.name == found.domu) {
+                domu.is_outage_told |= found.problem.tells_of_outage();
+                verdict = domu.verdict;
+            }
+            let entry = found.diagnostic(verdict, reader);
             // Several domUs can have the same problem of DRBD. It is reported once.
             if entry.subject == Subject::Drbd
                 && self.problems.iter().any(|other| other.note == entry.note)
@@ -171,28 +177,59 @@ impl ProblemReport {
 
     pub(super) fn add_domus<'a>(&mut self, domus: impl IntoIterator<Item = &'a Domu<'a>>) {
         for domu in domus {
-            self.outages.extend(domu.unreported_outage());
             self.domus.push(DomuSummary {
                 name: domu.name.clone(),
+                verdict: domu.verdict(),
                 state: domu.state(),
                 drbd: domu.drbd_health(),
                 has_unanswered_disk_host: domu.has_unanswered_disk_host(),
+                is_listed: true,
+                is_outage_told: false,
             });
         }
     }
 
-    /// Adds those of the outages that are not about a domU of the table.
-    pub(super) fn add_unseen_outages(&mut self, mut outages: Vec<Diagnostic>) {
-        outages.retain(|outage| self.state_of_subject(outage).is_none());
-        self.outages.append(&mut outages);
+    /// Adds guests that are down, and that only the records of missing hosts have.
+    pub(super) fn add_unlisted_down_guests(&mut self, names: &[DomuName]) {
+        for name in names {
+            self.domus.push(DomuSummary {
+                name: name.clone(),
+                verdict: Verdict::Down,
+                state: DomuState::Unreachable,
+                drbd: DrbdHealth::NoDisks,
+                has_unanswered_disk_host: true,
+                is_listed: false,
+                is_outage_told: false,
+            });
+        }
     }
 
-    /// `None`: it is not about a domU of the table.
-    pub(super) fn state_of_subject(&self, diagnostic: &Diagnostic) -> Option<&DomuState> {
-        self.state_of(diagnostic.subject.domu()?.as_str())
+    /// The domUs of the table.
+    pub(super) fn listed_domus(&self) -> impl Iterator<Item = &DomuSummary> {
+        self.domus.iter().filter(|domu| domu.is_listed)
     }
 
-    /// The state of a domU. `None`: no domU of the table has this name.
+    /// The verdict on each guest that is down, unless a problem has said so. A person reads that in
+    /// the table and the summary, so these lines are for monitoring.
+    pub(super) fn alarms(&self) -> Vec<Diagnostic> {
+        let down = self.domus.iter().filter(|it| it.verdict == Verdict::Down);
+        down.filter(|domu| !domu.is_outage_told)
+            .map(|domu| domu.state.alarm(&domu.name))
+            .collect()
+    }
+
+    /// If nothing at all is wrong but that guests are down, makes problems of their alarms, so that
+    /// a person and `--exit-code` are told too.
+    pub(super) fn add_unexplained_alarms(&mut self) {
+        if self.problems.is_empty() {
+            self.problems = self.alarms();
+            for domu in &mut self.domus {
+                domu.is_outage_told = true;
+            }
+        }
+    }
+
+    /// The state of a domU. `None`: no guest has this name.
     pub(super) fn state_of(&self, name: &str) -> Option<&DomuState> {
         let domu = self.domus.iter().find(|domu| domu.name == *name)?;
         Some(&domu.state)

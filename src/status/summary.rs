@@ -4,9 +4,9 @@ use super::report::ProblemReport;
 use std::cmp::Reverse;
 
 use crate::cli::status::{StatusArgs, StatusFormat};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
-use crate::core::names::{HostName, unique};
+use crate::core::names::unique;
 use crate::core::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
@@ -17,7 +17,6 @@ pub(super) fn print(
     context: Context<'_>,
     args: &StatusArgs,
     fleet: &Fleet,
-    domus: &[Domu<'_>],
     report: &ProblemReport,
 ) {
     // Scripts may read the columns of `-o`, and cron mails all that is on standard error.
@@ -27,11 +26,7 @@ pub(super) fn print(
         Some(StatusFormat::Wide) if context.console.is_interactive() => To::Err,
         Some(_) => return,
     };
-    let text = msg!(
-        "Hosts: {}\nDomUs: {}",
-        hosts(fleet),
-        domus_by_state(fleet, domus)
-    );
+    let text = msg!("Hosts: {}\nDomUs: {}", hosts(fleet), domus_by_state(report));
     context.console.say(to, "");
     context.console.print_message(to, &text);
     if fleet.has_cluster() {
@@ -73,10 +68,13 @@ fn hosts(fleet: &Fleet) -> Message {
     Message::join(parts, ", ")
 }
 
-fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
+fn domus_by_state(report: &ProblemReport) -> Message {
     let count =
         |cells: &[Message], word: &Message| cells.iter().filter(|cell| *cell == word).count();
-    let states: Vec<Message> = domus.iter().map(|domu| domu.state().cell().text).collect();
+    let states: Vec<Message> = report
+        .listed_domus()
+        .map(|domu| domu.state.cell().text)
+        .collect();
     let mut words = unique(&states);
     words.sort_by_key(|word| (Reverse(count(&states, word)), word.english()));
     let mut parts: Vec<Message> = words
@@ -84,21 +82,17 @@ fn domus_by_state(fleet: &Fleet, domus: &[Domu<'_>]) -> Message {
         .map(|word| msg!("{} {}", count(&states, word), word))
         .collect();
 
-    let missing: Vec<HostName> = fleet
-        .missing_hosts()
-        .map(|(host, _)| host.clone())
-        .collect();
-    let unseen = fleet.wanted_domus_without_config(&missing);
-    if !unseen.is_empty() {
-        parts.push(msg!("{} not seen", unseen.len()));
+    let unseen = report.domus.len() - states.len();
+    if unseen > 0 {
+        parts.push(msg!("{} not seen", unseen));
     }
     if parts.is_empty() {
         return msg!("none");
     }
     let mut text = Message::join(parts, ", ");
-    let not_ok = domus
-        .iter()
-        .filter(|domu| domu.drbd_health().cell().color != Color::Green)
+    let not_ok = report
+        .listed_domus()
+        .filter(|domu| domu.drbd.cell().color != Color::Green)
         .count();
     if not_ok > 0 {
         text = msg!("{}; DRBD is not ok for {}", text, not_ok);

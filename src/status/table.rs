@@ -3,10 +3,10 @@
 
 use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{Domu, DomuOnHost, Rehearsal};
+use crate::core::fleet::{Domu, DomuOnHost, Rehearsal, Verdict};
 use crate::core::inventory::{Inventory, UnmanagedDomain};
 use crate::core::names::{HostName, join};
-use crate::core::table_cell::TableCell;
+use crate::core::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -22,9 +22,13 @@ pub(super) struct StatusLine<'a> {
 
 impl<'a> StatusLine<'a> {
     pub(super) fn of(domu: &'a Domu<'a>) -> StatusLine<'a> {
+        let mut state = domu.state().cell();
+        if domu.verdict() == Verdict::Down {
+            state.color = Color::Red;
+        }
         StatusLine {
             domu,
-            state: domu.state().cell(),
+            state,
             drbd: domu.drbd_health().cell(),
             planned_host: None,
         }

@@ -148,6 +148,7 @@ fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
         | RequestKind::ShortSnapshot { .. }
         | RequestKind::Snapshots { .. }
         | RequestKind::Details(_)
+        | RequestKind::RunningOn { .. }
         | RequestKind::Inventory(_) => {}
         // These are logged later: a list only if it has changed, and a command in its own words.
         RequestKind::TakeList | RequestKind::Run(_) => {}
@@ -219,6 +220,9 @@ fn answer(
             &hostname::host(system)?,
             &hosts,
         )),
+        (RequestKind::RunningOn { host }, Some(_)) => {
+            Answer::Running(fleet::witness::guests_running_on(system, &host)?)
+        }
         // Any known peer may say this. Starts then wait for that host again.
         (RequestKind::NotDead { host }, Some(peer)) => {
             dead_hosts::remove(system, &host, &format!("{peer} says so"))?;

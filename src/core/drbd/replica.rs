@@ -192,6 +192,17 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
     }
 
+    /// Whether a local disk is Inconsistent, and no connected host has an UpToDate one.
+    pub(crate) fn has_lost_resync_source(&self) -> bool {
+        let connected = self
+            .peers
+            .iter()
+            .filter(|p| p.connection == Connection::Connected);
+        let mut peer_volumes = connected.flat_map(|p| &p.volumes);
+        self.volumes.iter().any(|v| v.disk == Disk::Inconsistent)
+            && !peer_volumes.any(|v| v.disk == Disk::UpToDate)
+    }
+
     /// Whether every local disk is attached, and nothing says that another has newer data.
     pub(crate) fn may_be_newest(&self) -> bool {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())

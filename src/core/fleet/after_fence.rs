@@ -45,12 +45,7 @@ impl Fleet {
                 "The cluster has fenced it, and the failover is complete."
             )));
             advice.extend(self.why_domus_are_down(&records, |outcome| !outcome.is_open()));
-            let mut reports = self.cluster_reports().into_iter();
-            if let Some((host, _)) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead)) {
-                let power_on =
-                    OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
-                advice.push(power_on.on(host));
-            }
+            advice.extend(self.advice_to_power_on(dead));
             advice.push(OwnCommand::Rebalance.as_fix().once_host_is_up(dead));
         } else if let Some((host, record)) = trying.filter(|_| !is_first_attempt) {
             let mut reasons = self.why_domus_are_down(&records, |_| true);
@@ -63,6 +58,11 @@ impl Fleet {
                 host
             )));
             advice.extend(reasons);
+            if self.has_only_good_disk(dead) {
+                let text = msg!("Bring {} back: it may have the only good disk.", dead);
+                advice.push(Advice::Do(text));
+                advice.extend(self.advice_to_power_on(dead));
+            }
         } else if let Some(host) = coordinator {
             advice.push(Advice::Do(msg!(
                 "The cluster has fenced it, and {} is doing the failover.",
@@ -79,6 +79,22 @@ impl Fleet {
             advice,
             needs_typed_failover,
         }
+    }
+
+    fn advice_to_power_on(&self, dead: &HostName) -> Option<Advice> {
+        let mut reports = self.cluster_reports().into_iter();
+        let (host, _) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead))?;
+        let power_on = OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
+        Some(power_on.on(host))
+    }
+
+    /// Whether the host has died while a survivor's disk was being resynced from it.
+    fn has_only_good_disk(&self, dead: &HostName) -> bool {
+        self.inventories().into_iter().any(|inventory| {
+            let with_dead = inventory.configured.iter().filter(|it| it.has_host(dead));
+            let mut replicas = with_dead.filter_map(|it| inventory.replica(&it.resource));
+            replicas.any(|replica| replica.has_lost_resync_source())
+        })
     }
 
     /// The reason for each domU that is still down. One that `stop` keeps off has it in the table.

@@ -136,6 +136,7 @@ impl Cause {
                 let advice = [
                     Advice::If(msg!("the disk is in order"), attach).on(host),
                     Advice::If(msg!("all these disks have been replaced"), replace).on(host),
+                    Advice::rebuild_disks(resources, host),
                 ];
                 (
                     host.into(),
@@ -150,6 +151,7 @@ impl Cause {
                 let advice = [
                     up.on(host),
                     Advice::bring_up_on_new_disks(resources).on(host),
+                    Advice::rebuild_disks(resources, host),
                 ];
                 (
                     host.into(),

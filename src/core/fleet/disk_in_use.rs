@@ -39,23 +39,13 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         let peers = with_disk.map(PeerName::of).collect();
         problems.push(Problem::NoDiskReached(name.clone(), peers));
     }
-    if has_lost_resync_source(disk) {
+    if disk.replica.has_lost_resync_source() {
         problems.push(Problem::ResyncSourceLost(name.clone()));
     }
     for link in disk.links.iter().filter(|link| link.is_connected()) {
         problems.extend(connected_peer_problem(disk, link));
     }
     problems
-}
-
-/// Whether the local disk is Inconsistent, and no connected host has an UpToDate one.
-fn has_lost_resync_source(disk: &DiskOnHost<'_>) -> bool {
-    let is_inconsistent = disk
-        .replica
-        .volumes
-        .iter()
-        .any(|volume| volume.disk == Disk::Inconsistent);
-    is_inconsistent && link_to_good_disk(disk).is_none()
 }
 
 /// The problem of a connected host that does not get the writes: DRBD has let it fall behind, or

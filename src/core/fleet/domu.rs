@@ -51,8 +51,25 @@ impl<'a> Domu<'a> {
         if let Some(host) = domu.host_with_later_start().cloned() {
             let why = msg!("it was started there after the last stop that is known here");
             domu.placement.desired_state = DesiredState::Unknown { host, why };
+        } else if let Some(host) = domu.host_with_later_use().cloned() {
+            let why = msg!("its disk was in use there after the last stop that is known here");
+            domu.placement.desired_state = DesiredState::Unknown { host, why };
         }
         domu
+    }
+
+    /// A host that DRBD has lost, and that began to use the domU's disk after its `stop`. That was a
+    /// `start` of which it could not tell, or somebody's repair of the disk.
+    fn host_with_later_use(&self) -> Option<&'a HostName> {
+        let DesiredState::Off(stop) = &self.placement.desired_state else {
+            return None;
+        };
+        if matches!(self.location, Location::On(..) | Location::PrimaryOn(_)) {
+            return None;
+        }
+        let mut last_uses = self.last_primaries_on_unseen_hosts();
+        let later = last_uses.find(|last| last.is_later_than(&self.name, stop))?;
+        Some(&later.host)
     }
 
     /// A host that has not answered, and is remembered to have a newer mark than the `stop` of

@@ -35,6 +35,8 @@ pub struct Fleet {
     pub unrelated_hosts: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
     pub probe_results: Vec<ProbeResult>,
+    /// The domUs that run on silent hosts, as a witness has just seen. Only `status` asks for that.
+    pub running_behind_witnesses: Vec<DomuName>,
 }
 
 /// What a host answered when it was asked for its inventory.
@@ -129,6 +131,7 @@ impl Fleet {
             others,
             unrelated_hosts: Vec::new(),
             probe_results: Vec::new(),
+            running_behind_witnesses: Vec::new(),
         }
     }
 

@@ -23,6 +23,8 @@
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
 //! | which problems have one cause | [`Cause`] | `causes.rs` |
+//! | whether it is down | [`Verdict`] | `verdict.rs` |
+//! | which disks a missing host was using | [`Fleet::unclaimed_disk_problems`] | `last_use.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
@@ -48,6 +50,7 @@ mod failed_disk;
 mod failover_risk;
 mod hosts;
 pub(crate) mod how_to_start;
+mod last_use;
 mod listing;
 mod location;
 mod lost_entries;
@@ -70,6 +73,7 @@ mod state_column;
 mod trail;
 mod unseen_hosts;
 mod uplinks;
+mod verdict;
 mod votes;
 
 #[cfg(test)]
@@ -97,4 +101,5 @@ pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Trail, TrailSources, third_primary};
+pub(crate) use verdict::Verdict;
 pub(crate) use votes::Resets;

@@ -291,12 +291,14 @@ pub enum LinkEffect {
 }
 
 /// How to fix a lost connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkFix {
     /// The domU may have run on the peer, and the peer may be dead.
     Failover,
     /// Both hosts are up, and try to connect.
     RepairLink,
+    /// The peer is up without this resource in its drbd.conf, as after a new installation.
+    Rebuild(ResourceName, HostName),
     /// Nothing is known, or the peer has a problem of its own.
     Nothing,
 }

@@ -162,7 +162,8 @@ impl DomuProblem {
             // Its disks: their roles, options and users.
             Problem::DrbdDown(name) => {
                 let up = Advice::Fix(format!("drbdadm up {name}"));
-                vec![up, Advice::bring_up_on_new_disks(&[name])]
+                let rebuild = Advice::rebuild_disks(&[name], &self.host);
+                vec![up, Advice::bring_up_on_new_disks(&[name]), rebuild]
             }
             Problem::RunningOnSecondary(_) => vec![Advice::restart_with_disks(tool, domu)],
             Problem::ConfigHasDiskOf(..) => {
@@ -197,6 +198,7 @@ impl DomuProblem {
                 LinkFix::RepairLink => vec![Advice::Do(msg!(
                     "Both hosts are up: repair the link, start nothing."
                 ))],
+                LinkFix::Rebuild(name, host) => vec![Advice::rebuild_disks(&[name], host)],
                 LinkFix::Nothing => vec![],
             },
             // All links are connected, so there is no host to name.
@@ -227,7 +229,12 @@ impl DomuProblem {
             Problem::PeerDiskFailed { resource, peer, .. } => peer
                 .host
                 .iter()
-                .map(|host| Advice::replace_disk(resource).on(host))
+                .flat_map(|host| {
+                    [
+                        Advice::replace_disk(resource).on(host),
+                        Advice::rebuild_disks(&[resource], host),
+                    ]
+                })
                 .collect(),
             Problem::NoDiskLeft(name) => {
                 let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
@@ -296,7 +303,11 @@ impl DomuProblem {
 
     /// The advice for a running domU whose disk on this host has failed, while a peer's is good.
     fn advice_for_failed_disk(&self, resource: &ResourceName, can_migrate: bool) -> Vec<Advice> {
-        let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
+        let mut advice = vec![
+            attach_again(resource),
+            Advice::replace_disk(resource),
+            Advice::rebuild_disks(&[resource], &self.host),
+        ];
         if can_migrate {
             let migrate = OwnCommand::MigrateAway(&self.domu).to_string();
             advice.push(Advice::If(

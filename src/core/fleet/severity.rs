@@ -1,38 +1,21 @@
 //! Turns the problems of a domU into [`Diagnostic`]s for monitoring, and decides how urgent each
 //! one is: a warning, critical, or unknown.
 
-use super::drbd_column::DrbdHealth;
-use super::hosts::Fleet;
 use super::location::Domu;
-use super::problem::{DomuProblem, LinkFix, Problem};
+use super::problem::{DomuProblem, LinkEffect, Problem};
 use super::state_column::DomuState;
+use super::verdict::Verdict;
 use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-
-const HOST_UNREACHABLE: &str = "host unreachable";
-
-impl DomuState {
-    /// Whether the domU does not run, or nothing shows that it does. A domU that `stop` has
-    /// stopped is `Off`, and does not count. `Halted` is a domain that exists but does not run.
-    fn may_be_down(&self) -> bool {
-        matches!(
-            self,
-            DomuState::Halted(_)
-                | DomuState::Interrupted
-                | DomuState::Stopped
-                | DomuState::Unreachable
-                | DomuState::Unknown
-                | DomuState::NotFound
-        )
-    }
-}
+use crate::msg;
 
 impl Problem {
-    /// How urgent the problem is, given the `state` of its domU. The problems that are named
-    /// below have a fixed severity. Any other is a warning, or critical if the domU may be down.
-    pub(crate) fn severity(&self, state: &DomuState) -> Severity {
+    /// How urgent the problem is, given the `verdict` on its domU. Those that endanger data are
+    /// always critical, and any other is critical if the domU is down.
+    pub(crate) fn severity(&self, verdict: Verdict) -> Severity {
         match self {
             Problem::ReadError(_) => Severity::Unknown,
             // The hosts answer at different moments, so a migration that ends in between shows the
@@ -52,109 +35,74 @@ impl Problem {
             | Problem::ResyncSourceLost(_)
             | Problem::OnlyDiskDisconnected(..)
             | Problem::OnlyOlderDisk(..)
-            | Problem::NoQuorum { .. }
-            | Problem::IoSuspended(..)
             | Problem::NoUplink {
                 is_cut_off: true, ..
-            }
-            | Problem::NotConnected {
-                fix: LinkFix::Failover,
-                ..
             } => Severity::Critical,
-            _ if state.may_be_down() => Severity::Critical,
+            _ if verdict == Verdict::Down => Severity::Critical,
             _ => Severity::Warning,
         }
     }
-}
 
-fn outage(domu: &DomuName, what: &str) -> Diagnostic {
-    Diagnostic::new(domu, Severity::Critical, Note::from(Message::plain(what)))
-}
-
-impl Fleet {
-    /// The outages of the domUs that only hosts without a sign of life have, so that no table shows
-    /// them. `counts` selects those hosts.
-    pub(crate) fn unseen_outages(&self, counts: impl Fn(&HostName) -> bool) -> Vec<Diagnostic> {
-        let mut silent = Vec::new();
-        for (host, no_answer) in self.missing_hosts() {
-            if no_answer.is_silence() && self.sign_of_life(host).is_none() && counts(host) {
-                silent.push(host.clone());
-            }
-        }
-        let domus = self.wanted_domus_without_config(&silent);
-        domus
-            .iter()
-            .map(|domu| outage(domu, HOST_UNREACHABLE))
-            .collect()
+    /// Whether its words say that the domU is not doing its work.
+    pub(crate) fn tells_of_outage(&self) -> bool {
+        self.is_only_a_stop()
+            || matches!(
+                self,
+                Problem::StoppedWithOlderDisk { .. }
+                    | Problem::StoppedOnOldData(_)
+                    | Problem::Interrupted(..)
+                    | Problem::Crashed(_)
+                    | Problem::Paused
+                    | Problem::PausedAndMayRunElsewhere
+                    | Problem::PausedAndCutOff
+                    | Problem::DomainSuspended
+                    | Problem::NoQuorum { .. }
+                    | Problem::IoSuspended(..)
+                    | Problem::NotConnected {
+                        effect: LinkEffect::NotAtHome,
+                        ..
+                    }
+            )
     }
 }
 
 impl DomuProblem {
-    /// The problem as a [`Diagnostic`]. `state` is that of its domU, and `reader` is the host on
+    /// The problem as a [`Diagnostic`]. `verdict` is that on its domU, and `reader` is the host on
     /// which it is printed.
-    pub(crate) fn diagnostic(&self, state: &DomuState, reader: &HostName) -> Diagnostic {
+    pub(crate) fn diagnostic(&self, verdict: Verdict, reader: &HostName) -> Diagnostic {
         // The split brain of a shared resource affects every domU on it, so its subject is DRBD
         // and not this domU.
         let subject = match self.problem {
             Problem::SharedSplit(_) => Subject::Drbd,
             _ => Subject::Domu(self.domu.clone()),
         };
-        Diagnostic::new(subject, self.problem.severity(state), self.note(reader))
+        Diagnostic::new(subject, self.problem.severity(verdict), self.note(reader))
+    }
+}
+
+impl DomuState {
+    /// The verdict on a guest that is down, in words.
+    pub(crate) fn alarm(&self, domu: &DomuName) -> Diagnostic {
+        let note = match self {
+            DomuState::Unreachable => Note::from(Message::plain("host unreachable")),
+            DomuState::Stopped => {
+                let stop = OwnCommand::Stop(domu).as_fix_if(msg!("it should be off"));
+                Note::new(self.cell().text, [stop])
+            }
+            DomuState::NotFound => Note::from(self.cell().text),
+            DomuState::Halted(state) => Note::from(msg!("not running ({})", state.to_message())),
+            _ => Note::from(msg!("may be down ({})", self.cell().text)),
+        };
+        Diagnostic::new(domu, Severity::Critical, note)
     }
 }
 
 impl Domu<'_> {
-    /// All that monitoring is told about the domU.
-    pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let mut diagnostics = Vec::from_iter(self.unreported_outage());
-        let state = self.state();
-        for found in self.problems() {
-            diagnostics.push(found.diagnostic(&state, self.here().host));
-        }
-        diagnostics
-    }
-
-    /// The diagnostic for a domU that is or may be down, if none of its problems says so.
-    /// Monitoring must name such a domU all the same.
-    ///
-    /// Only two states get one. The others in which a domU may be down, such as `Halted` and
-    /// `Interrupted`, are left to the rules of `problems`.
-    pub(crate) fn unreported_outage(&self) -> Option<Diagnostic> {
-        match self.state() {
-            // If beta does not answer, that is reported once, for beta, and names none of its
-            // domUs. This arm adds a diagnostic for each domU that is or may be there.
-            DomuState::Unreachable => Some(outage(&self.name, HOST_UNREACHABLE)),
-            DomuState::Stopped if self.is_stop_hidden() => Some(outage(&self.name, "stopped")),
-            _ => None,
-        }
-    }
-
-    /// For a stopped domU: whether other trouble keeps the stop from being reported as a problem.
-    ///
-    /// `problems` reports a plain stop on a host that can simply start the domU, or else only if it
-    /// has found nothing else on the hosts. So if web is down and alpha cannot start it because
-    /// DRBD has lost beta, it may report only the lost connection.
-    fn is_stop_hidden(&self) -> bool {
-        let mut problems = self.problems();
-        // This problem is reported for DRBD, so it does not name the domU.
-        problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
-        if problems.iter().any(|found| found.problem.is_only_a_stop()) {
-            return false;
-        }
-        let has_other_problem = !problems.is_empty();
-        // Without any such trouble, `problems` has passed over the stop on purpose. It does so for
-        // a domU that has no disk on DRBD, for example.
-        has_other_problem || self.misses_host_or_replica()
-    }
-
-    /// Whether the domU's home or a host with its disk has not answered, or DRBD lacks a replica.
-    fn misses_host_or_replica(&self) -> bool {
-        let mut missing = self.fleet.into_iter().flat_map(Fleet::missing_hosts);
-        missing.any(|(host, _)| self.home().is_some_and(|home| home.same_host(host)))
-            || self.has_unanswered_disk_host()
-            || matches!(
-                self.drbd_health(),
-                DrbdHealth::NotConnected | DrbdHealth::Degraded
-            )
+    /// Whether the domU is down, or its data is in danger.
+    pub(crate) fn is_critical(&self) -> bool {
+        let verdict = self.verdict();
+        let mut problems = self.problems().into_iter();
+        verdict == Verdict::Down
+            || problems.any(|found| found.problem.severity(verdict) == Severity::Critical)
     }
 }

@@ -26,6 +26,8 @@ pub enum DomuState {
     Running,
     /// The domU is running, and `recover` has something left to do.
     RunningAfterInterruption,
+    /// The domU's domain runs, and DRBD holds back its writes.
+    Frozen,
     /// The domU's domain exists, and is paused, crashed or shut down.
     Halted(DomainState),
     Rebooting,
@@ -56,11 +58,17 @@ impl Domu<'_> {
     pub fn state(&self) -> DomuState {
         match &self.location {
             Location::RunningTwice(_) => DomuState::RunningTwice,
+            _ if self.is_frozen() => DomuState::Frozen,
             _ if self.is_in_migration() => self.state_in_migration(),
             _ if self.is_rebooting() => DomuState::Rebooting,
             Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
+            Location::ByStateFile(host)
+                if self.is_kept_off() && self.answer_status(host) != AnswerStatus::NotAsked =>
+            {
+                DomuState::Off
+            }
             Location::ByStateFile(host) => self.state_on_recorded_host(host),
             // A domU that was stopped on purpose is off, even if not every host has been seen.
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
@@ -212,6 +220,7 @@ impl DomuState {
         match self {
             DomuState::Running => Color::Green.cell(msg!("running")),
             DomuState::RunningAfterInterruption => Color::Yellow.cell(msg!("running")),
+            DomuState::Frozen => Color::Red.cell(msg!("frozen")),
             DomuState::Halted(state) => Color::Yellow.cell(state.to_message()),
             DomuState::Rebooting => Color::Yellow.cell(msg!("rebooting")),
             DomuState::Away => Color::Green.cell(msg!("away")),
@@ -231,6 +240,7 @@ impl DomuState {
     pub fn label(&self) -> &'static str {
         match self {
             DomuState::Running | DomuState::RunningAfterInterruption => "running",
+            DomuState::Frozen => "frozen",
             DomuState::Halted(state) => state.in_english(),
             DomuState::Rebooting => "rebooting",
             DomuState::Away => "away",

@@ -7,6 +7,7 @@
 
 use super::domu::Domu;
 use super::hosts::{AnswerStatus, Fleet, NoAnswer};
+use super::location::Location;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::names::{HostName, add_host, has_host};
@@ -123,6 +124,26 @@ impl<'a> Domu<'a> {
         unanswered
             .filter(|(host, _)| here.disks.is_empty() || has_host(&named, host))
             .collect()
+    }
+
+    /// Whether every host that may have the domU was declared dead, and is still silent. The
+    /// declaration need not cover its disks, so this permits no start.
+    pub(crate) fn may_only_be_on_dead_hosts(&self) -> bool {
+        let Some(fleet) = self.fleet else {
+            return false;
+        };
+        let mut hosts = match &self.location {
+            Location::ByStateFile(host) => vec![(*host).clone()],
+            Location::Unknown(hosts) => hosts.clone(),
+            _ => return false,
+        };
+        hosts.extend(self.possible_unseen_hosts());
+        let is_dead = |host: &HostName| {
+            let mut inventories = fleet.inventories().into_iter();
+            inventories.any(|it| it.has_declared_dead(host)) && fleet.may_be_dead(host)
+        };
+        let mut links = self.links_to_possible_hosts().into_iter();
+        !hosts.is_empty() && hosts.iter().all(is_dead) && links.all(|it| !it.hosts.is_empty())
     }
 
     /// Whether a host with the domU's disks was asked and has not answered. It makes no difference

@@ -86,6 +86,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         receiving: vec![],
         awaiting_autostart: vec![],
         last_seen_elsewhere: Default::default(),
+        last_primaries: Default::default(),
         snapshots: vec![],
         problems: vec![],
         configured: vec![],

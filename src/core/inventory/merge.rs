@@ -19,6 +19,7 @@ impl Inventory {
             receiving,
             awaiting_autostart,
             last_seen_elsewhere,
+            last_primaries,
             snapshots,
             problems,
             configured,
@@ -74,6 +75,7 @@ impl Inventory {
         self.domains.extend(domains);
         self.replicas.extend(replicas);
         self.configured.extend(configured);
+        self.last_primaries.extend(last_primaries);
         self.guests_while_disconnected
             .extend(guests_while_disconnected);
         add_missing(&mut self.read_errors, read_errors);

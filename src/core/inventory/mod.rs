@@ -33,6 +33,7 @@ use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::xendomains::XendomainsSnapshot;
+use crate::core::last_primary::LastPrimaries;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
@@ -109,6 +110,9 @@ pub struct Inventory {
     /// The domUs of this host that it has last seen on a host to which they had not migrated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub last_seen_elsewhere: BTreeSet<DomuName>,
+    /// Which other host has last used each resource. Releases before 0.7.0 do not send it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_primaries: LastPrimaries,
     /// The snapshots of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ends")]

@@ -100,6 +100,8 @@ pub enum RequestKind {
     Inventory(InventoryScope),
     /// Reply whether this host can reach these hosts, which do not answer the peer.
     Probe { hosts: Vec<HostName> },
+    /// Reply which domUs run on this host, which does not answer the peer.
+    RunningOn { host: HostName },
     /// Stop counting `host` as dead: it has responded to the peer, or an operator there says so.
     NotDead { host: HostName },
     /// The peer tells since which data generation some hosts have been absent from a resource. This

@@ -106,6 +106,10 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("hear", [_, ..]) if words.len() <= MAX_PROBED_HOSTS => {
             parse_each(words).map(|hosts| RequestKind::Probe { hosts })
         }
+        ("running-on", [host]) => host
+            .parse()
+            .ok()
+            .map(|host| RequestKind::RunningOn { host }),
         ("run", [command]) => PassedCommand::from_request_word(command).map(RequestKind::Run),
         ("cancel", [id]) => id.parse().ok().map(|id| RequestKind::Cancel { id }),
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),

@@ -41,6 +41,7 @@ impl fmt::Display for Request {
                 format!("details{}", with_spaces(&inquiry_words(inquiry)))
             }
             RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
+            RequestKind::RunningOn { host } => format!("running-on {host}"),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
                 let words: Vec<String> =

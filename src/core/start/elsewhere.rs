@@ -8,9 +8,10 @@
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
 use crate::core::advice::{self, Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::DesiredState;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
@@ -39,11 +40,32 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
             return decision;
         }
     }
+    if let Some(host) = &facts.answers.name_taken_by {
+        return Some(name_taken(facts.domu, host));
+    }
     // A shutdown at its home holds back only the daemon, for whose start nobody has asked since.
     if facts.cause == StartCause::DaemonRetry {
         return shut_down_at_home(others);
     }
     None
+}
+
+/// This is a fault, so that the domU does not start either when the other guest is removed.
+fn name_taken(domu: &DomuName, host: &HostName) -> Decision {
+    let what = msg!(
+        "{} has started a domU of this name meanwhile, on other disks, as after a restore",
+        host
+    );
+    let advice = [
+        Advice::Do(msg!(
+            "To keep that one, remove the config and the entry here."
+        )),
+        Advice::Do(msg!(
+            "To keep this one, stop that one, and then run here: {}",
+            OwnCommand::Start(domu)
+        )),
+    ];
+    Decision::Fault(msg!("{}{}", what, advice::indented_lines(&advice)))
 }
 
 /// The decision if another host has a domain of the domU. `resources_here` are the DRBD resources

@@ -10,6 +10,7 @@
 
 pub(crate) mod before_joining;
 mod probe;
+pub(crate) mod roles;
 pub(crate) mod signs_of_life;
 
 pub(crate) use probe::{ask_witnesses, ping, reachability};

@@ -3,7 +3,7 @@
 //! Only [`record`] does that. Whoever hears from a host tells it. What DRBD has seen reaches it
 //! through [`inspect_host`], with which commands begin, and through [`declarations_in_force`].
 
-use super::PeerState;
+use super::{PeerState, roles};
 use crate::core::dead_host::DeadHost;
 use crate::core::names::HostName;
 use crate::host::context::Context;
@@ -34,10 +34,12 @@ pub(crate) fn record_if_responded<T>(
     true
 }
 
-/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this.
+/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this,
+/// and the roles of the others are noted.
 pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectError> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     declarations_in_force(context.system, &host_state.drbd);
+    roles::note_without_domains(context.system, &host_state.drbd);
     Ok(host_state)
 }
 

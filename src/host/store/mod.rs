@@ -22,6 +22,7 @@ pub(crate) mod former_replicas;
 pub(crate) mod heard_peers;
 pub(crate) mod history;
 pub(crate) mod last_migration;
+pub(crate) mod last_primaries;
 pub(crate) mod last_probes;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;

@@ -22,6 +22,7 @@ use crate::core::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
+use crate::host::peers::roles;
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::System;
@@ -72,6 +73,7 @@ pub(crate) fn receive_list(
     };
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
+    roles::note(system, &host_state);
     Ok(Some(receipt))
 }
 

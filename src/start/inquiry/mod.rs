@@ -16,6 +16,7 @@ mod under_lock;
 
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, shared_resources_of};
@@ -34,6 +35,8 @@ pub(crate) struct StartInquiry {
     peers: Peers,
     /// In a cold move: the resources whose absent hosts were disconnected before the shutdown.
     disconnected_for_move: Vec<ResourceName>,
+    /// What the whole fleet runs. It is asked once, before the first automatic start.
+    fleet: Option<RememberedFleet>,
     /// The answers about the domU that was asked about last.
     pub last_snapshots: Vec<DomuSnapshot>,
 }
@@ -43,6 +46,7 @@ impl StartInquiry {
         StartInquiry {
             peers: Peers::new(system, &host_state.host),
             disconnected_for_move: Vec::new(),
+            fleet: None,
             last_snapshots: Vec::new(),
         }
     }
@@ -129,6 +133,8 @@ impl StartInquiry {
             unanswered_hosts,
             declared_dead,
             disconnected_for_move: self.disconnected_for_move.clone(),
+            // Only `ask_under_lock` looks for that.
+            name_taken_by: None,
         }
     }
 

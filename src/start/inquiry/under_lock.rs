@@ -13,7 +13,8 @@
 use super::StartInquiry;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{PeerAnswers, StartCause, shared};
-use crate::core::storage::start_needs_all_sharing_hosts;
+use crate::core::storage::{all_resources_of, start_needs_all_sharing_hosts};
+use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::system::{SleepEnd, System};
@@ -25,6 +26,36 @@ const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
 impl StartInquiry {
     /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
     pub(crate) fn ask_under_lock(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        cause: StartCause,
+    ) -> PeerAnswers {
+        let mut name_taken_by = None;
+        if cause.is_automatic() {
+            let fleet = self
+                .fleet
+                .get_or_insert_with(|| namesakes::catch_up(system, host_state, &mut self.peers));
+            let resources = all_resources_of(&planned.disks)
+                .into_iter()
+                .cloned()
+                .collect();
+            name_taken_by = namesakes::host_that_took_the_name(
+                system,
+                host_state,
+                fleet,
+                &planned.domu,
+                resources,
+            );
+        }
+        PeerAnswers {
+            name_taken_by,
+            ..self.ask_about_domu(system, host_state, planned, cause)
+        }
+    }
+
+    fn ask_about_domu(
         &mut self,
         system: &dyn System,
         host_state: &HostState,

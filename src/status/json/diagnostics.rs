@@ -9,34 +9,35 @@ use crate::core::names::{DomuName, HostName};
 use crate::status::report::ProblemReport;
 
 #[derive(Serialize)]
-pub(super) struct DiagnosticsJson<'a> {
+pub(super) struct DiagnosticsJson {
     /// That of the worst diagnostic.
     severity: Severity,
-    diagnostics: Vec<DiagnosticJson<'a>>,
+    diagnostics: Vec<DiagnosticJson>,
 }
 
 #[derive(Serialize)]
-struct DiagnosticJson<'a> {
+struct DiagnosticJson {
     severity: Severity,
     about: String,
-    domu: Option<&'a DomuName>,
-    what: &'a Message,
-    advice: Vec<AdviceJson<'a>>,
+    domu: Option<DomuName>,
+    what: Message,
+    advice: Vec<AdviceJson>,
 }
 
 #[derive(Serialize)]
-struct AdviceJson<'a> {
+struct AdviceJson {
     kind: &'static str,
-    text: &'a Advice,
-    command: Option<&'a str>,
+    text: Advice,
+    command: Option<String>,
     /// Where the command is to be typed.
-    host: &'a HostName,
+    host: HostName,
 }
 
-impl<'a> DiagnosticsJson<'a> {
+impl DiagnosticsJson {
     /// `reader` is the host for which the advice of the report is worded.
-    pub(super) fn of(report: &'a ProblemReport, reader: &'a HostName) -> Self {
-        let all = report.outages.iter().chain(&report.problems);
+    pub(super) fn of(report: &ProblemReport, reader: &HostName) -> Self {
+        let alarms = report.alarms();
+        let all = alarms.iter().chain(&report.problems);
         let worst = all.clone().map(|found| found.severity).max();
         DiagnosticsJson {
             severity: worst.unwrap_or(Severity::Ok),
@@ -45,21 +46,21 @@ impl<'a> DiagnosticsJson<'a> {
     }
 }
 
-fn diagnostic_json<'a>(found: &'a Diagnostic, reader: &'a HostName) -> DiagnosticJson<'a> {
+fn diagnostic_json(found: &Diagnostic, reader: &HostName) -> DiagnosticJson {
     let advice = found.note.advice.iter().map(|advice| AdviceJson {
         kind: kind_of(advice),
-        text: advice,
-        command: advice.command(),
+        text: advice.clone(),
+        command: advice.command().map(String::from),
         host: match advice {
-            Advice::On(host, _) => host,
-            _ => reader,
+            Advice::On(host, _) => host.clone(),
+            _ => reader.clone(),
         },
     });
     DiagnosticJson {
         severity: found.severity,
         about: found.subject.to_string(),
-        domu: found.subject.domu(),
-        what: &found.note.what,
+        domu: found.subject.domu().cloned(),
+        what: found.note.what.clone(),
         advice: advice.collect(),
     }
 }

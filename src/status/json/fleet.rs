@@ -26,7 +26,7 @@ struct FleetJson<'a> {
     domus: Vec<FleetDomuJson<'a>>,
     /// `where` has none.
     #[serde(flatten)]
-    diagnostics: Option<DiagnosticsJson<'a>>,
+    diagnostics: Option<DiagnosticsJson>,
     /// What would stay down if a host died now.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     failover_risks: Vec<FailoverRiskJson<'a>>,

@@ -28,7 +28,7 @@ struct StatusJson<'a> {
     toolstack: &'a str,
     domus: Vec<LocalDomuJson<'a>>,
     #[serde(flatten)]
-    diagnostics: DiagnosticsJson<'a>,
+    diagnostics: DiagnosticsJson,
     /// The errors in migrate-tab.txt.
     faults: Vec<Message>,
     #[serde(rename = "unseen")]

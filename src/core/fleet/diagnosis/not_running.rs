@@ -100,7 +100,7 @@ impl<'a> Domu<'a> {
 
     /// The first host on which something shows that the domU is still wanted. A config alone does
     /// not show that, because it may be left from a domU that is no longer used.
-    fn first_host_that_wants_it(&self) -> Option<&DomuOnHost<'a>> {
+    pub(in crate::core::fleet) fn first_host_that_wants_it(&self) -> Option<&DomuOnHost<'a>> {
         // If a disk is missing, it is only a guess that the domU is on DRBD.
         let is_surely_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
         self.hosts.iter().find(|on| {

@@ -45,6 +45,8 @@ impl Domu<'_> {
                 repeat_on: self.host_to_tell_others_from().clone(),
                 is_running: true,
             }),
+            // A missing host may have started it, but no host has the mark of that.
+            None if !self.is_kept_off() && self.stop_mark().is_some_and(|mark| mark.off) => None,
             None if self.is_kept_off() => {
                 Some(Problem::MissedStop(self.host_to_tell_others_from().clone()))
             }

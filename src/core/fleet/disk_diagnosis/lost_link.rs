@@ -88,6 +88,9 @@ impl<'a> Domu<'a> {
             && self.answer_status(host) == AnswerStatus::Answered
         {
             return match self.on(host) {
+                Some(other) if other.disk(disk.name()).is_none() && !other.has_read_errors() => {
+                    LinkFix::Rebuild(disk.name().clone(), host.clone())
+                }
                 // The other host does not even try to connect, so it has a problem of its own.
                 Some(other) if !is_trying_to_reach(other, on, disk) => LinkFix::Nothing,
                 // Both hosts are up, so the fault is between them.

@@ -218,6 +218,7 @@ impl<'a> InventoryIndex<'a> {
     pub(super) fn add_inventory_facts(&self, disk: &mut DiskOnHost<'a>) {
         let (name, inventory) = (disk.name(), self.inventory);
         disk.used_by = self.users.get(name).copied();
+        disk.last_primary = inventory.last_primaries.get(name);
         disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
         let guests = inventory
             .guests_while_disconnected

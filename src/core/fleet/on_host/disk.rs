@@ -3,6 +3,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, NO_DISK, Replica, ResourceConfig, Role, Suspension};
+use crate::core::last_primary::LastPrimary;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
 
@@ -40,6 +41,8 @@ pub struct DiskOnHost<'a> {
     /// A domU that has a domain here and uses this resource, or has it in its config. That may be
     /// another domU than the one of this view.
     pub used_by: Option<&'a DomuName>,
+    /// The other host that has last used the resource.
+    pub last_primary: Option<&'a LastPrimary>,
     /// Since when the resync has made no progress, if that is long.
     pub resync_stalled_since: Option<Moment>,
     /// The hosts that count as dead for it, by the declarations in this host's inventory.
@@ -55,6 +58,7 @@ impl<'a> DiskOnHost<'a> {
         DiskOnHost {
             replica,
             used_by: None,
+            last_primary: None,
             resync_stalled_since: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,

@@ -31,7 +31,7 @@ pub(super) enum OrphanCase {
     MaybeRunningOn(Vec<HostName>),
     /// `xen-migrate stop` has stopped it.
     KeptOff(StopMark),
-    /// A host cannot read its stop mark, for this reason.
+    /// It may have been stopped on purpose. The reason says why that cannot be told.
     MaybeKeptOff(Message),
     /// The lists speak against a start.
     Skipped(SkipReason),
@@ -63,9 +63,25 @@ impl Domu<'_> {
         let has_home_answered = self.hosts.iter().any(DomuOnHost::is_home);
         if has_home_answered {
             self.case_if_home_answers(dead, start_on)
+        } else if let Some(home) = self.unread_living_home(dead) {
+            OrphanCase::MaybeKeptOff(msg!("its home {} does not answer", home))
         } else {
             self.case_without_home(start_on)
         }
+    }
+
+    /// The home, if it is up without answering, and nothing shows that the domU was on a dead
+    /// host. Only the home knows whether the domU was shut down there.
+    fn unread_living_home(&self, dead: &[HostName]) -> Option<&HostName> {
+        let (fleet, home) = (self.fleet?, self.home()?);
+        let is_dead = |host: &HostName| has_host(dead, host);
+        let was_on_dead_host = self.should_run_by_list_of(is_dead)
+            || self
+                .last_primaries_on_unseen_hosts()
+                .any(|it| is_dead(&it.host));
+        let has_left_home = was_on_dead_host || self.placement.keeper != Keeper::Home;
+        let is_up = !is_dead(home) && fleet.sign_of_life(home).is_some();
+        (is_up && !has_left_home && !fleet.has_answered(home)).then_some(home)
     }
 
     /// The case of a domU that is off. Its home may have removed it since, so that only a leftover

@@ -162,7 +162,7 @@ impl Domu<'_> {
 
     /// Whether the list of an unseen host says that the domU should run there. Only a list that its
     /// host keeps current counts, because another may be from before the domU went home.
-    pub(super) fn should_run_by_list_of_unseen_host(&self) -> bool {
+    pub(in crate::core::fleet) fn should_run_by_list_of_unseen_host(&self) -> bool {
         self.should_run_by_list_of(|host| self.answer_status(host) != AnswerStatus::Answered)
     }
 

@@ -78,6 +78,14 @@ impl Orphans {
             let name = domu.name.clone();
             let orphan = domu.to_orphan();
             let case = domu.orphan_case(dead, orphan.start_on.as_ref());
+            let standby = orphan.start_on.as_ref();
+            let may_have_run = matches!(case, OrphanCase::Wanted | OrphanCase::GuessedToHaveRun);
+            if may_have_run
+                && let Some(why) = standby.and_then(|it| domu.contradiction_of_config(it, dead))
+            {
+                orphans.skipped.push((orphan, SkipReason::Refused(why)));
+                continue;
+            }
             match case {
                 OrphanCase::Wanted => orphans.add_unless_refused(domu, orphan),
                 OrphanCase::GuessedToHaveRun => {

@@ -106,8 +106,14 @@ pub(super) fn check_resources_are_up(
     let advice = match may_connect_all(drbd) {
         Ok(()) => {
             // A disk that has been replaced has no metadata yet, and needs `create-md` first.
-            let on_new_disks = Advice::bring_up_on_new_disks(&unique(down)).on(drbd.host);
-            vec![bring_up, on_new_disks.as_seen_from(&facts.here.host)]
+            let down = unique(down);
+            let on_new_disks = Advice::bring_up_on_new_disks(&down).on(drbd.host);
+            let rebuild = Advice::rebuild_disks(&down, drbd.host);
+            vec![
+                bring_up,
+                on_new_disks.as_seen_from(&facts.here.host),
+                rebuild,
+            ]
         }
         // The advice for new disks is left out, because it runs `drbdadm up` too.
         Err(refusal) => vec![refusal.advice_instead_of(bring_up)],

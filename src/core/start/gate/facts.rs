@@ -86,6 +86,8 @@ pub struct PeerAnswers {
     /// In a cold move: the resources whose absent hosts both ends have disconnected before the
     /// shutdown.
     pub disconnected_for_move: Vec<ResourceName>,
+    /// For an automatic start: a host that has started a guest of this name meanwhile, on other disks.
+    pub name_taken_by: Option<HostName>,
 }
 
 impl<'a> StartFacts<'a> {

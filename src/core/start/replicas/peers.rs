@@ -119,6 +119,15 @@ pub(in crate::core::start) fn objection_to_peer(
             // If the peer was declared dead and that no longer counts, the objection says why.
             let what = absent::why_declaration_has_lapsed(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
+            // A failover would be refused.
+            if facts
+                .replica(name)
+                .is_some_and(Replica::has_lost_resync_source)
+            {
+                let advice =
+                    Advice::Do(msg!("Bring {} back: it may have the only good disk.", host));
+                return Note::new(what, [advice]);
+            }
             Note::new(what, Some(Advice::failover_if_dead(host, domu)))
         }
     }

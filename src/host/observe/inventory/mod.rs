@@ -19,7 +19,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
-use crate::host::store::{disk_jobs, former_replicas};
+use crate::host::store::{disk_jobs, former_replicas, last_primaries};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -141,7 +141,10 @@ pub(crate) fn take_inventory(
     };
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
+    let mut last_primaries = last_primaries::read(system);
+    last_primaries.retain(|name, _| filter.has_resource(name));
     Ok(Inventory {
+        last_primaries,
         unfinished_disks: disk_jobs::read_all(system),
         former_replicas: former_replicas::read(system),
         marks,

@@ -1,0 +1,139 @@
+//! What follows from the roles that DRBD showed before it lost a host. They beat that host's list,
+//! which may be stale.
+//!
+//! A resource is *unclaimed* if a missing host was using it, nobody uses it now, and neither a config
+//! nor a list names it. A guest that nobody knows was on it.
+
+use super::domu::Domu;
+use super::hosts::{AnswerStatus, Fleet};
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::drbd::Role;
+use crate::core::inventory::Inventory;
+use crate::core::last_primary::LastPrimary;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::msg;
+
+impl Fleet {
+    /// A critical problem for each unclaimed resource. `counts` selects the missing hosts. The
+    /// disks of the guests in `reported` are left out, so that none is counted twice.
+    pub(crate) fn unclaimed_disk_problems(
+        &self,
+        reported: &[DomuName],
+        counts: impl Fn(&HostName) -> bool,
+    ) -> Vec<Diagnostic> {
+        let mut problems: Vec<Diagnostic> = Vec::new();
+        for inventory in self.inventories() {
+            for (name, host) in self.unclaimed_on(inventory) {
+                let subject = Subject::DomainOrResource(name.to_string());
+                let is_reported = reported
+                    .iter()
+                    .any(|domu| was_disk_of(inventory, name, domu));
+                if counts(host)
+                    && !is_reported
+                    && problems.iter().all(|known| known.subject != subject)
+                {
+                    let note = self.note_of_unclaimed(name, host, &inventory.host);
+                    problems.push(Diagnostic::new(subject, Severity::Critical, note));
+                }
+            }
+        }
+        problems
+    }
+
+    fn note_of_unclaimed(&self, name: &ResourceName, host: &HostName, standby: &HostName) -> Note {
+        let what = msg!(
+            "this disk was in use on {}, and no config names it: its guest is down",
+            host
+        );
+        let configure = msg!(
+            "Put its config into /etc/xen on {}, and fail it over.",
+            standby
+        );
+        let mut advice = vec![Advice::Do(configure)];
+        if let Ok(domu) = name.as_str().parse() {
+            let mut forget = OwnCommand::Forget(&domu).to_string();
+            for (missing, _) in self.unanswered_hosts() {
+                forget += &format!(" --dead {missing}");
+            }
+            let forget = Advice::If(msg!("no guest needs it"), forget);
+            advice.push(forget.on(standby).as_seen_from(&self.here.host));
+        }
+        Note::new(what, advice)
+    }
+
+    /// The unclaimed resources of this standby, each with the host that was using it.
+    fn unclaimed_on<'a>(&self, standby: &'a Inventory) -> Vec<(&'a ResourceName, &'a HostName)> {
+        let mut unclaimed = Vec::new();
+        for (name, LastPrimary { host, .. }) in &standby.last_primaries {
+            if self.has_answered(host) || self.sign_of_life(host).is_some() {
+                continue;
+            }
+            // Another pair of hosts may have a resource of the same name.
+            let configured = standby.configured.iter().find(|it| it.resource == *name);
+            let mut with_replica = self.inventories().into_iter().filter(|other| {
+                other.host == standby.host || configured.is_some_and(|it| it.has_host(&other.host))
+            });
+            if !with_replica.any(|other| claims(other, name)) {
+                unclaimed.push((name, host));
+            }
+        }
+        unclaimed
+    }
+}
+
+/// By its name, or by a list, even one that has removed the domU since.
+fn was_disk_of(standby: &Inventory, name: &ResourceName, domu: &DomuName) -> bool {
+    let lists = standby.received_lists.values();
+    let mut records = lists.filter_map(|list| list.domus.get(domu));
+    name.as_str() == domu.as_str() || records.any(|listed| listed.has_any_of(&[name]))
+}
+
+/// Whether the host shows the resource in use, or knows whose it is.
+fn claims(inventory: &Inventory, name: &ResourceName) -> bool {
+    let replica = inventory.replica(name);
+    let mut in_configs = inventory.configs.iter().flat_map(|it| it.all_resources());
+    let lists = inventory.received_lists.values();
+    let mut records = lists.flat_map(|list| list.current_records());
+    replica.is_some_and(|it| it.role == Role::Primary || it.peer_is_primary())
+        || in_configs.any(|resource| resource == name)
+        || records.any(|(_, listed)| listed.should_run && listed.has_any_of(&[name]))
+}
+
+impl<'a> Domu<'a> {
+    /// The hosts without an answer that have last used an exclusive disk of the domU.
+    pub(super) fn last_primaries_on_unseen_hosts(&self) -> impl Iterator<Item = &'a LastPrimary> {
+        let exclusive = self.disks().filter(|disk| disk.is_exclusive());
+        exclusive
+            .filter_map(|disk| disk.last_primary)
+            .filter(|last| self.answer_status(&last.host) != AnswerStatus::Answered)
+    }
+
+    /// Why its config on `standby` may be out of date: the `dead` hosts were not using one of its
+    /// disks, and were using an unclaimed one, which may have taken that disk's place.
+    pub(super) fn contradiction_of_config(
+        &self,
+        standby: &HostName,
+        dead: &[HostName],
+    ) -> Option<Note> {
+        let (fleet, on_standby) = (self.fleet?, self.on(standby)?);
+        // A config that has run here since is newer than anything that those hosts had.
+        if on_standby.takeover.is_some() {
+            return None;
+        }
+        let mut disks = on_standby.exclusive_disks();
+        let idle = disks.find(|disk| disk.last_primary.is_none())?;
+        let mut unclaimed = fleet.unclaimed_on(fleet.inventory_of(standby)?);
+        unclaimed.retain(|(_, host)| has_host(dead, host));
+        let (_, host) = unclaimed.first()?;
+        let what = msg!(
+            "its config may be out of date: {} was not using DRBD {}, but was using {}, which no config names",
+            host,
+            idle.name(),
+            join(unclaimed.iter().map(|(name, _)| name), ", ")
+        );
+        let start = OwnCommand::failover(&self.name).as_fix_if(msg!("its config is right"));
+        Some(Note::new(what, [start.on(standby)]))
+    }
+}

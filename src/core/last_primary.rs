@@ -1,0 +1,80 @@
+//! Which other host was using each resource when DRBD last showed its role.
+//!
+//! DRBD forgets the role of a peer that it has lost. A host's list of domUs can be stale, as when ssh
+//! was cut, but DRBD has shown every start. So this outlasts the connection, and a reboot.
+
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::notes::StopMark;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+pub type LastPrimaries = BTreeMap<ResourceName, LastPrimary>;
+
+/// The serial of the `stop` of each domU that is off.
+pub(crate) type StopSerials = BTreeMap<DomuName, u64>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastPrimary {
+    pub host: HostName,
+    /// The stops that were known here when that host began to use the resource.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    earlier_stops: StopSerials,
+}
+
+impl LastPrimary {
+    /// Whether the use began after this `stop`. A guest that was only slow to shut down did not.
+    pub(crate) fn is_later_than(&self, domu: &DomuName, stop: &StopMark) -> bool {
+        self.earlier_stops.get(domu) == Some(&stop.serial)
+    }
+}
+
+/// What this host shows now. The functions cost something, and are called only at a change.
+pub(crate) struct SeenRoles<'a> {
+    pub replicas: &'a [Replica],
+    pub configured: &'a [ResourceConfig],
+    /// Whether a guest here uses the resource. A promotion alone may be a start that fails.
+    pub is_used_here: &'a dyn Fn(&ResourceName) -> bool,
+    /// The stops of the domUs on the resource.
+    pub stops_on: &'a dyn Fn(&ResourceName) -> StopSerials,
+}
+
+/// The records that follow `before`.
+pub(crate) fn update(before: &LastPrimaries, seen: &SeenRoles<'_>) -> LastPrimaries {
+    let mut after = LastPrimaries::new();
+    for configured in seen.configured {
+        let name = &configured.resource;
+        let record = match seen.replicas.iter().find(|it| it.resource == *name) {
+            Some(replica) => record_of(before.get(name), replica, configured, seen),
+            None => before.get(name).cloned(),
+        };
+        after.extend(record.map(|record| (name.clone(), record)));
+    }
+    after
+}
+
+fn record_of(
+    before: Option<&LastPrimary>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+    seen: &SeenRoles<'_>,
+) -> Option<LastPrimary> {
+    let links = links(replica, Some(configured));
+    let primaries = links.iter().filter(|link| link.is_primary());
+    if let Some(host) = primaries.filter_map(DrbdLink::host).next() {
+        let same_use = before.filter(|record| record.host.same_host(host));
+        return Some(same_use.cloned().unwrap_or_else(|| LastPrimary {
+            host: host.clone(),
+            earlier_stops: (seen.stops_on)(&replica.resource),
+        }));
+    }
+    let before = before?;
+    let has_let_go = links
+        .iter()
+        .any(|link| link.leads_only_to(&before.host) && link.is_secondary());
+    if has_let_go || (replica.role == Role::Primary && (seen.is_used_here)(&replica.resource)) {
+        return None;
+    }
+    Some(before.clone())
+}

@@ -1,0 +1,52 @@
+//! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
+
+use crate::core::last_primary::{self, SeenRoles, StopSerials};
+use crate::core::names::ResourceName;
+use crate::core::storage::all_resources_of;
+use crate::host::observe::inspect::{DrbdState, HostState};
+use crate::host::store::{domu_lists, domu_notes, last_primaries};
+use crate::system::System;
+
+pub(crate) fn note(system: &dyn System, host_state: &HostState) {
+    note_with(system, &host_state.drbd, &|name| {
+        let mut domains = host_state.domains_with_disks(system);
+        domains.any(|(_, disks)| all_resources_of(disks).contains(&name))
+    });
+}
+
+/// For a caller that should not wait for the domains' disks. The next sync finds what was taken
+/// over here.
+pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
+    note_with(system, drbd, &|_| false);
+}
+
+fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&ResourceName) -> bool) {
+    if !drbd.read_errors.is_empty() {
+        return;
+    }
+    let seen = SeenRoles {
+        replicas: &drbd.replicas,
+        configured: &drbd.conf.resources,
+        is_used_here,
+        stops_on: &|name| stops_on(system, name),
+    };
+    last_primaries::update(system, |records| {
+        *records = last_primary::update(records, &seen);
+    });
+}
+
+/// The lists tell which domUs are on the resource, without any config being read.
+fn stops_on(system: &dyn System, resource: &ResourceName) -> StopSerials {
+    let mut stops = StopSerials::new();
+    for (domu, mark) in domu_notes::marks(system) {
+        if !mark.off {
+            continue;
+        }
+        let lists = domu_lists::all_received(system);
+        let mut records = lists.values().filter_map(|list| list.current_record(&domu));
+        if records.any(|record| record.resources.contains(resource)) {
+            stops.insert(domu, mark.serial);
+        }
+    }
+    stops
+}
