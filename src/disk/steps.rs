@@ -380,11 +380,9 @@ pub(super) fn output_of(call: &Call, output: Output) -> Result<String, Message> 
     if output.is_success() {
         return Ok(output.stdout);
     }
-    // drbdadm ends with the command that has failed, which can have the shared secret. LVM warns of
-    // the locks that it inherits.
-    let is_cause =
-        |line: &&str| !line.starts_with("Command '") && !line.starts_with("File descriptor ");
-    let lines = Vec::from_iter(output.stderr.lines().map(str::trim).filter(is_cause));
+    let mut lines = drbd::messages::lines(&output.stderr);
+    // LVM warns of the locks that it inherits.
+    lines.retain(|line| !line.starts_with("File descriptor "));
     Err(msg!(
         "{}: {}: {}",
         call.program,

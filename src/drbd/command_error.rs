@@ -3,6 +3,7 @@
 //! drbdsetup prints that number as `RES: State change failed: (-N) TEXT` or
 //! `RES: Failure: (N) TEXT`. drbdadm returns the exit code of drbdsetup and adds a line of its own.
 
+use super::messages::lines;
 use crate::system::{Call, CallError, Output};
 use thiserror::Error;
 
@@ -78,16 +79,6 @@ fn lacks_module(stderr: &str) -> bool {
     ]
     .iter()
     .any(|words| stderr.contains(words))
-}
-
-/// The lines of a text, trimmed, without empty ones and without those of modinfo, which drbdadm
-/// runs.
-pub(crate) fn lines(text: &str) -> Vec<String> {
-    text.lines()
-        .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with("modinfo: ERROR: "))
-        .map(str::to_string)
-        .collect()
 }
 
 /// The error number of the first message that has one.

@@ -4,6 +4,7 @@
 //! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what
 //!   the programs print, each from text to the types of `core/drbd`.
 //! * [`get_gi`]: reads the UUIDs of the data generations.
+//! * [`messages`]: removes the secret from what the programs print about a failure.
 //!
 //! This file has the queries first, and then the commands that change roles, options and
 //! connections.
@@ -19,6 +20,7 @@ pub(crate) mod events2;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub(crate) mod get_gi;
+pub(crate) mod messages;
 pub(crate) mod proc_drbd;
 pub(crate) mod show;
 #[cfg(test)]
@@ -458,7 +460,7 @@ fn stdout_if_ok(call: &Call, output: Output) -> Result<String, DrbdError> {
     if output.is_success() {
         return Ok(output.stdout);
     }
-    let mut text = command_error::lines(&output.stderr);
+    let mut text = messages::lines(&output.stderr);
     text.truncate(5);
     let (ended, text) = (output.status, text.join("; "));
     Err(DrbdError(format!("{call}: {ended}: {text}")))

@@ -1,0 +1,69 @@
+//! Makes the messages of DRBD's tools fit to be shown, logged and sent to other hosts. Whatever
+//! quotes them takes them from [`lines`], because they can have the `shared-secret`.
+
+/// The words behind which drbdadm may print a secret. A secret can have spaces and quotes, so its
+/// end cannot be told, and the whole rest of the line is hidden.
+const BEFORE_SECRET: [&str; 5] = [
+    // The command line of a drbdsetup that has failed.
+    "--shared-secret=",
+    // Errors in drbd.conf quote the faulty word or string, mostly without the name of its option.
+    "but got ",
+    ">>>",
+    "while parsing value ",
+    // The two values of an option that is set twice.
+    "should be \"",
+];
+
+/// The lines of a message, trimmed and without secrets. Empty ones are left out, and so are those
+/// of modinfo, which drbdadm runs.
+pub(crate) fn lines(text: &str) -> Vec<String> {
+    text.lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with("modinfo: ERROR: "))
+        .map(without_secret)
+        .collect()
+}
+
+fn without_secret(line: &str) -> String {
+    let starts = BEFORE_SECRET
+        .iter()
+        .filter_map(|words| Some(line.find(words)? + words.len()));
+    match starts.min() {
+        Some(start) => format!("{}***", &line[..start]),
+        None => line.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The errors in drbd.conf are as drbd-utils 9.22 prints them, for DRBD 8.4 and 9.
+    #[test]
+    fn the_place_of_an_error_is_shown_and_the_secret_is_not() {
+        for (printed, shown) in [
+            (
+                "Command 'drbdsetup net-options web 0 --shared-secret=a' S3CRET --protocol=C' terminated with exit code 10\n",
+                "Command 'drbdsetup net-options web 0 --shared-secret=***",
+            ),
+            (
+                "web.res:2: Parse error: ';' expected,\n\tbut got 'S3CRET' (TK 281)\n",
+                "web.res:2: Parse error: ';' expected, but got ***",
+            ),
+            (
+                "web.res:2: Unterminated double quoted string\n  we don't allow embedded newlines\n  >>>\"S3CRET;\n...<<<\n",
+                "web.res:2: Unterminated double quoted string we don't allow embedded newlines >>>*** ...<<<",
+            ),
+            (
+                "web.res:2: Parse error: while parsing value ('S3CRETaaaaaaaaaaaaaa...')\nfor shared-secret. Value is too long.\n",
+                "web.res:2: Parse error: while parsing value *** for shared-secret. Value is too long.",
+            ),
+            (
+                "web.res:2: in resource web, ambiguous inheritance for option \"shared-secret\".\nshould be \"a\" and \"S3CRET\" at the same time\n",
+                "web.res:2: in resource web, ambiguous inheritance for option \"shared-secret\". should be \"***",
+            ),
+        ] {
+            assert_eq!(lines(printed).join(" "), shown);
+        }
+    }
+}
