@@ -1,6 +1,10 @@
 //! Runs a command that only reads on every host, for `check --fleet` and `history --fleet`.
+//!
+//! The hosts run it side by side, and their output is shown in the order of their names. For
+//! `check`, each gets the survey with which the hosts were found, and need not ask them all again.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -10,11 +14,17 @@ use crate::cli::status::CheckArgs;
 use crate::core::command::OwnCommand;
 use crate::core::contact::{Ability, Release};
 use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::inventory::Inventory;
 use crate::core::names::HostName;
 use crate::host::context::Context;
-use crate::system::To;
+use crate::host::store::history;
+use crate::peer::{PeerError, RemoteHost, retry};
 use crate::system::console::RedirectedConsole;
+use crate::system::{CallError, Output, To};
 use crate::{fleet, msg};
+
+/// Each host logs in to its standbys, and sshd turns logins away when ten are under way.
+const MAX_PARALLEL_HOSTS: usize = 8;
 
 /// The hosts that run the command, and how it has ended on each so far.
 pub(super) struct EveryHost<'a> {
@@ -23,7 +33,12 @@ pub(super) struct EveryHost<'a> {
     /// In the order of their names, so that the output is the same wherever it is asked for.
     hosts: Vec<HostName>,
     exits: Vec<Exit>,
+    /// The inventories of all hosts that have answered.
+    survey: Vec<Inventory>,
 }
+
+/// The result of the command on each other host, until it is shown.
+type Outputs = BTreeMap<HostName, Result<Output, CallError>>;
 
 impl<'a> EveryHost<'a> {
     /// Finds all hosts. One that cannot run the command is named, and counts as unreachable.
@@ -63,14 +78,17 @@ impl<'a> EveryHost<'a> {
             us,
             hosts,
             exits,
+            survey: fleet.inventories().into_iter().cloned().collect(),
         })
     }
 
     /// Shows the output of each host below its name.
     fn show(&mut self, words: &[String]) {
+        let mut outputs = self.run_on_others(words);
         for host in &self.hosts {
             self.context.out(msg!("On {}:", host));
-            self.exits.push(self.run_on(self.context, host, words));
+            self.exits
+                .push(self.finish(self.context, host, words, &mut outputs));
         }
     }
 
@@ -78,6 +96,7 @@ impl<'a> EveryHost<'a> {
     pub(super) fn reports<T: DeserializeOwned>(&mut self, words: &[String]) -> Vec<T> {
         let context = self.context;
         let words = [words, &["--json".to_string()]].concat();
+        let mut outputs = self.run_on_others(&words);
         let mut reports = Vec::new();
         for host in &self.hosts {
             let printed = RefCell::new(String::new());
@@ -86,8 +105,12 @@ impl<'a> EveryHost<'a> {
                 _ => context.console.say(To::Err, &format!("{host}: {text}")),
             };
             let console = &RedirectedConsole::new(context.console, &collect);
-            self.exits
-                .push(self.run_on(Context { console, ..context }, host, &words));
+            self.exits.push(self.finish(
+                Context { console, ..context },
+                host,
+                &words,
+                &mut outputs,
+            ));
             match serde_json::from_str(&printed.take()) {
                 Ok(report) => reports.push(report),
                 Err(_) => {
@@ -119,13 +142,48 @@ impl<'a> EveryHost<'a> {
             .unwrap_or(Exit::Done)
     }
 
-    fn run_on(&self, context: Context<'_>, host: &HostName, words: &[String]) -> Exit {
+    fn run_on_others(&self, words: &[String]) -> Outputs {
+        let context = self.context;
+        if context.should_stop() {
+            return Outputs::new();
+        }
+        let needs_survey = words.first().is_some_and(|verb| verb == "check");
+        let survey = needs_survey.then(|| serde_json::to_vec(&self.survey).unwrap_or_default());
+        let mut others = self.hosts.clone();
+        others.retain(|host| *host != self.us);
+        let mut calls = Vec::new();
+        for host in &others {
+            let peer = RemoteHost::new(context.system, &self.us, host);
+            let user = history::requester(context);
+            calls.push(peer.reading_command_call(
+                context.console,
+                words.to_vec(),
+                user,
+                survey.as_deref(),
+            ));
+        }
+        let outputs = retry::run_all(context.system, &calls, MAX_PARALLEL_HOSTS);
+        others.into_iter().zip(outputs).collect()
+    }
+
+    /// Shows what the command has printed on another host, or runs it on this one.
+    fn finish(
+        &self,
+        context: Context<'_>,
+        host: &HostName,
+        words: &[String],
+        outputs: &mut Outputs,
+    ) -> Exit {
         let result = if context.should_stop() {
             Err(failed(msg!("cancelled")))
-        } else if *host == self.us {
-            run_here(context, words)
+        } else if let Some(output) = outputs.remove(host) {
+            RemoteHost::new(context.system, &self.us, host)
+                .show_finished_command(context.console, output)
+                .map(Exit::from_code)
+                .map_err(PeerError::into_failure_of_change)
         } else {
-            fleet::pass_command(context, &self.us, host, words.to_vec())
+            let survey = &self.survey;
+            run_here(Context { survey, ..context }, words)
         };
         exit_of(context, result)
     }

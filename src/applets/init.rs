@@ -15,6 +15,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, join};
+use crate::core::right_host::future_home;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
@@ -129,14 +130,40 @@ fn hosts_for_new_entry(
     if hosts.is_empty() {
         return Ok(None);
     }
+    // The home is where the operator edits the config. This host has only a copy then.
+    let in_fleet = fleet.domu(domu);
+    if let Some(home) = future_home(&in_fleet).filter(|home| **home != host_state.host) {
+        let text = msg!(
+            "{} has its config on {}, so its entry belongs there.",
+            domu,
+            home
+        );
+        let advice = if snapshot.domains.is_empty() {
+            OwnCommand::InitWrite
+                .as_fix_if(msg!("it is running"))
+                .on(home)
+        } else {
+            let mut standbys = vec![host_state.host.clone()];
+            standbys.extend(hosts.into_iter().filter(|host| !host.same_host(home)));
+            let line = table_line(domu, &standbys, NEW_ENTRY_OPTIONS);
+            Advice::Do(msg!(
+                "Add this to {} on {}: {}",
+                migrate_tab::PATH,
+                home,
+                line
+            ))
+        };
+        console.print_with_advice(To::Err, &text, &[advice], ADVICE_INDENT);
+        return Ok(None);
+    }
     // A domU that is in use on another host is left to `init` there. DRBD shows that for the
     // domU's own resources, and the answers of the fleet for shared ones too.
     let is_primary_on_peer = snapshot
         .replicas
         .iter()
         .any(|resource| resource.replica.peer_is_primary());
-    let is_elsewhere = is_primary_on_peer
-        || (snapshot.domains.is_empty() && fleet.domu(domu).current_host().is_some());
+    let is_elsewhere =
+        is_primary_on_peer || (snapshot.domains.is_empty() && in_fleet.current_host().is_some());
     if is_elsewhere {
         return Ok(None);
     }

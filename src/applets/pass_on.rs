@@ -11,6 +11,7 @@ use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 use crate::applets::{migrate, xen_migrate};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::domu_list::ListedDomu;
 use crate::core::exit::combined_exit;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::Fleet;
@@ -22,7 +23,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inspect};
 use crate::host::placement;
-use crate::host::store::{history, migrate_tab, status_file};
+use crate::host::store::{domu_lists, history, migrate_tab, status_file};
 use crate::migration::json;
 use crate::msg;
 use crate::peer::ssh;
@@ -280,7 +281,21 @@ fn local_traces(system: &dyn System, host_state: &HostState, domu: &DomuName) ->
         is_off: placement::marks(system)
             .get(domu)
             .is_some_and(|mark| mark.off),
+        is_new_elsewhere: is_new_elsewhere(system, host_state, domu),
     }
+}
+
+fn is_new_elsewhere(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
+    let lists = domu_lists::all_received(system);
+    let records = Vec::from_iter(lists.values().filter_map(|list| list.current_record(domu)));
+    let has_no_home = |record: &&ListedDomu| {
+        record.entry.is_none() && record.home.is_none() && !record.is_taken_over
+    };
+    if records.is_empty() || !records.iter().all(has_no_home) {
+        return false;
+    }
+    let (config, _disks) = host_state.find_config(system, domu);
+    config.is_some_and(|config| config.is_copy())
 }
 
 /// The verb and the options that were typed, each as one word. Those that are about this host or

@@ -274,7 +274,7 @@ pub enum XenMigrateVerb {
     /// Bring every domU of all hosts home
     #[command(after_help = REBALANCE_HELP)]
     Rebalance(RebalanceArgs),
-    /// Start a domU here after its host has died
+    /// Start the domUs of a dead host on the surviving hosts
     #[command(after_help = FAILOVER_HELP)]
     Failover(FailoverArgs),
     /// Show or switch the power of a host

@@ -4,6 +4,7 @@ use crate::core::advice::Advice;
 use crate::core::event::Event;
 use crate::core::exit::{Exit, Failure};
 use crate::core::history;
+use crate::core::inventory::Inventory;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
 use crate::core::right_host::TypedCommand;
@@ -84,6 +85,8 @@ pub struct Context<'a> {
     pub reason: Option<&'a str>,
     /// The command, if a person has typed it and it names domUs.
     pub typed_command: Option<&'a TypedCommand>,
+    /// In a part of `check --fleet`: what all hosts have answered to the one where it was typed.
+    pub survey: &'a [Inventory],
 }
 
 impl<'a> Context<'a> {
@@ -107,6 +110,7 @@ impl<'a> Context<'a> {
             wire: WireOptions::default(),
             reason: None,
             typed_command: None,
+            survey: &[],
         }
     }
 

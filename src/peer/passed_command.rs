@@ -3,6 +3,7 @@
 //! The peer sends each [`OutputLine`] as JSON on standard error, and the exit code as its answer.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::{Answer, PeerError, RemoteHost, printable, retry};
 use crate::core::names::{DomuName, join};
 use crate::core::protocol::{PassedCommand, RequestKind};
-use crate::system::{Console, Flow, ProgramEvent, To, progress_bar};
+use crate::system::{
+    Call, CallError, Console, Flow, Input, Output, ProgramEvent, To, progress_bar,
+};
+
+/// How long a peer may take for a command that only reads. It may have to wait for silent hosts.
+const READING_TIME_LIMIT: Duration = Duration::from_secs(600);
 
 /// What a passed command shows. It is translated, and filtered by `-v` and `-q`, where it runs.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,13 +41,8 @@ impl RemoteHost<'_> {
         words: Vec<String>,
         user: Option<String>,
     ) -> Result<i32, PeerError> {
-        let id = self.system.random_below(u64::MAX);
-        let command = PassedCommand {
-            id,
-            words,
-            user,
-            is_french: !console.language().is_english(),
-        };
+        let command = self.passed_command(console, words, user);
+        let id = command.id;
         let mut call = self.ssh_call(&self.request(RequestKind::Run(command)));
         call.limit = None;
 
@@ -59,9 +60,62 @@ impl RemoteHost<'_> {
             }
             Flow::Continue
         };
-        let mut output = retry::watch(self.system, &call, &mut on_event);
+        let output = retry::watch(self.system, &call, &mut on_event);
         screen.clear_bars();
+        self.exit_code_in(output)
+    }
 
+    /// The call for a command that only reads, so that several hosts can run theirs side by side.
+    /// `survey` has inventories as JSON. [`Self::show_finished_command`] takes the result.
+    pub(crate) fn reading_command_call(
+        &self,
+        console: &dyn Console,
+        words: Vec<String>,
+        user: Option<String>,
+        survey: Option<&[u8]>,
+    ) -> Call {
+        let command = PassedCommand {
+            has_survey: survey.is_some(),
+            ..self.passed_command(console, words, user)
+        };
+        let mut call = self.ssh_call(&self.request(RequestKind::Run(command)));
+        if let Some(survey) = survey {
+            call.stdin = Input::Bytes(survey.to_vec());
+        }
+        call.with_time_limit(READING_TIME_LIMIT)
+    }
+
+    /// Shows what a command has printed on the peer, and returns its exit code.
+    pub(crate) fn show_finished_command(
+        &self,
+        console: &dyn Console,
+        output: Result<Output, CallError>,
+    ) -> Result<i32, PeerError> {
+        let mut screen = PassedOutput::new(console);
+        for line in output.iter().flat_map(|output| output.stderr.lines()) {
+            if let Ok(line) = serde_json::from_str(line) {
+                screen.show(line);
+            }
+        }
+        self.exit_code_in(output)
+    }
+
+    fn passed_command(
+        &self,
+        console: &dyn Console,
+        words: Vec<String>,
+        user: Option<String>,
+    ) -> PassedCommand {
+        PassedCommand {
+            id: self.system.random_below(u64::MAX),
+            words,
+            user,
+            is_french: !console.language().is_english(),
+            has_survey: false,
+        }
+    }
+
+    fn exit_code_in(&self, mut output: Result<Output, CallError>) -> Result<i32, PeerError> {
         // An error quotes what ssh has printed, and must not repeat the command's output.
         if let Ok(output) = &mut output {
             let lines = output.stderr.lines();

@@ -10,6 +10,7 @@ use crate::applets::{typed, xen_migrate};
 use crate::cli::common::GlobalOptions;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::exit::Exit;
+use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::protocol::PassedCommand;
@@ -18,12 +19,15 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::messages::Language;
 use crate::msg;
+use crate::peer::make_printable;
 use crate::peer::passed_command::OutputLine;
 use crate::system::{Console, LockSignal, System, To, quoted, shortened};
 
 /// How many commands can be cancelled at a time. Each holds one of so many locks, because the file
 /// of a lock is never deleted.
 const LOCK_COUNT: usize = 64;
+
+const MAX_SURVEY_BYTES: usize = 32 * 1024 * 1024;
 
 /// Runs the command, and returns its exit code. Its output goes to `own_console`, for the peer.
 pub(super) fn run(
@@ -43,6 +47,13 @@ pub(super) fn run(
         return Err(msg!("this has to be typed on the host itself: {}", line));
     }
     let verb = cli.verb.clone();
+    // Only `check` may go by what the peer says of other hosts, because it changes no domU.
+    let survey = match &verb {
+        XenMigrateVerb::Check(args) if command.has_survey && args.domus.is_empty() => {
+            read_survey(system)?
+        }
+        _ => Vec::new(),
+    };
     let typed = typed::command(&Applet::XenMigrate(cli), &argv);
 
     let purpose = lock_purpose(peer, command.id);
@@ -66,12 +77,30 @@ pub(super) fn run(
         asked_by: None,
         requester: Some(&requester),
         typed_command: typed.as_ref(),
+        survey: &survey,
         ..context
     };
     Ok(xen_migrate::run(context, &verb).unwrap_or_else(|failure| {
         context.err(msg!("{}: {}", "xen-migrate", failure.text()));
         failure.exit.code()
     }))
+}
+
+/// The inventories on standard input. Without them, as when they are too large, this host asks the
+/// others itself.
+fn read_survey(system: &dyn System) -> Result<Vec<Inventory>, Message> {
+    let us = hostname::host(system)?;
+    let input = system.read_input(MAX_SURVEY_BYTES).unwrap_or_default();
+    let mut json = serde_json::from_slice(&input).unwrap_or_default();
+    make_printable(&mut json);
+    let mut survey: Vec<Inventory> = serde_json::from_value(json).unwrap_or_default();
+    for inventory in &mut survey {
+        // The answer was about the peer's key. In a cluster, each host also reports on all keys.
+        let readiness = inventory.cluster.iter().flat_map(|it| &it.readiness);
+        let mut narrow_keys = readiness.flat_map(|it| &it.narrow_keys);
+        inventory.accepts_commands = !narrow_keys.any(|host| host.same_host(&us));
+    }
+    Ok(survey)
 }
 
 /// Sends SIGTERM to a command of this peer. Fails if there is no such command.

@@ -58,7 +58,7 @@ struct PeerSetup {
     from: Option<String>,
     program: Option<String>,
     key_type: String,
-    /// Those of both lines. Two hosts of a fleet keep theirs.
+    /// Those that the peer's key has here. This host's key gets no more there.
     rights: KeyRights,
 }
 
@@ -110,7 +110,7 @@ fn set_up_peer(context: Context<'_>, args: &PeerSetup) -> CommandResult {
             Err(ping::failure_with_name_suggestion(system, peer, error))
         }
         Err(error) if !args.install => {
-            let line = line_for_peer(context, args, &us, &public_key)?;
+            let line = line_for_peer(context, args, &us, args.rights, &public_key)?;
             Err(print_manual_steps(context, args, &us, &line, &error))
         }
         // With --install: the key does not work yet, or a specific line is wanted.
@@ -144,14 +144,9 @@ fn install(
     public_key: &str,
 ) -> CommandResult {
     let peer = &args.host;
-    let line = line_for_peer(context, args, us, public_key)?;
     let root = RootLogin::find_route(context.system, peer);
-    if args.rights == KeyRights::Fleet {
-        context.err(msg!(
-            "The key of {} has --fleet here, so this host's key gets it there too.",
-            peer
-        ));
-    }
+    let rights = on_peer::rights_for_new_line(context, args, &root, us);
+    let line = line_for_peer(context, args, us, rights, public_key)?;
     on_peer::install(context, args, &root, &line, public_key)?;
     ping::print_ping_line(context, us);
     let answer = RemoteHost::new(context.system, us, peer).ping();
@@ -170,6 +165,7 @@ fn line_for_peer(
     context: Context<'_>,
     args: &PeerSetup,
     us: &HostName,
+    rights: KeyRights,
     public_key: &str,
 ) -> CommandResult<String> {
     let from = match &args.from {
@@ -180,7 +176,7 @@ fn line_for_peer(
         &from,
         &program_on_peer(args),
         us,
-        args.rights,
+        rights,
         public_key,
     ))
 }

@@ -4,12 +4,15 @@
 use super::PeerSetup;
 use super::command_to_repeat;
 use crate::applets::send_stream::SSH_ERROR;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure, failed};
+use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
+use crate::system::console::ADVICE_INDENT;
 use crate::system::{Input, To};
 use std::time::Duration;
 
@@ -23,6 +26,46 @@ const OTHER_OPTIONS: i32 = 43;
 
 /// How long the login may take. A person may have to answer ssh's questions in this time.
 const LOGIN_TIME_LIMIT: Duration = Duration::from_secs(300);
+
+/// The rights for this host's key on the peer. Two hosts of a fleet keep theirs, unless the
+/// operator has taken `--fleet` from this host's earlier key there, or may have.
+pub(super) fn rights_for_new_line(
+    context: Context<'_>,
+    args: &PeerSetup,
+    root: &RootLogin<'_>,
+    us: &HostName,
+) -> KeyRights {
+    if args.rights == KeyRights::Migrations {
+        return KeyRights::Migrations;
+    }
+    let peer = &args.host;
+    let why_narrow = match read_authorized_keys(root) {
+        None => msg!("Its present keys could not be read."),
+        Some(file) if rights_of(&file, us) == Some(KeyRights::Migrations) => {
+            msg!("This host's line there does not have it.")
+        }
+        Some(_) => {
+            context.err(msg!(
+                "The key of {} has --fleet here, so this host's key gets it there too.",
+                peer
+            ));
+            return KeyRights::Fleet;
+        }
+    };
+    let text = msg!("The key gets no --fleet on {}. {}", peer, why_narrow);
+    let widen = OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other"));
+    context
+        .console
+        .print_with_advice(To::Err, &text, &[widen], ADVICE_INDENT);
+    KeyRights::Migrations
+}
+
+/// The peer's authorized_keys, which is empty if there is none. `None`: it could not be read.
+fn read_authorized_keys(root: &RootLogin<'_>) -> Option<String> {
+    let output = root.run_without_prompt("cat .ssh/authorized_keys")?;
+    // Root may read every file, so cat fails only for one that is missing.
+    matches!(output.code(), Some(0 | 1)).then_some(output.stdout)
+}
 
 /// Adds `line` to root's authorized_keys on the peer, unless it is there already. The line holds
 /// this host's `public_key` with its options. Other lines are not changed. The login is root's own

@@ -471,6 +471,19 @@ impl ConfigSummary {
 }
 
 impl Inventory {
+    /// Whether drbd.conf may give `host` one of the resources in the domU's config.
+    pub(crate) fn may_have_disk_on(&self, domu: &DomuName, host: &HostName) -> bool {
+        let Some(config) = self.config(domu) else {
+            return false;
+        };
+        self.configured.iter().any(|configured| {
+            configured.may_have_host(host)
+                && config
+                    .all_resources()
+                    .any(|name| *name == configured.resource)
+        })
+    }
+
     pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {
         self.state_entries.iter().find(|r| &r.domu == domu)
     }

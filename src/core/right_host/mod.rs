@@ -23,6 +23,7 @@ pub(crate) use through_home::WayThroughHome;
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
@@ -150,9 +151,26 @@ fn right_host_for<'d>(intent: CommandIntent, domu: &'d Domu<'_>) -> Option<&'d H
     };
     match intent {
         CommandIntent::NeedsRunningDomain => running_host.or(home).or(keeper),
-        CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(running_host).or(keeper),
+        CommandIntent::NeedsTableEntry | CommandIntent::Start => home
+            .or(running_host)
+            .or(keeper)
+            .or_else(|| future_home(domu)),
         CommandIntent::Reverse | CommandIntent::Failover => home,
     }
+}
+
+/// The host that is to be the home of a domU which has none yet: the only one with a config that
+/// the operator has written.
+pub(crate) fn future_home<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName> {
+    if domu.home().is_some() {
+        return None;
+    }
+    let mut with_own_config = domu.hosts.iter().filter(|on| {
+        on.config_path
+            .is_some_and(|path| !path.starts_with(CONFIG_COPIES_FOLDER))
+    });
+    let first = with_own_config.next()?;
+    with_own_config.next().is_none().then_some(first.host)
 }
 
 /// The domU as its home shows it. `None` if the home is unknown, or has not answered.

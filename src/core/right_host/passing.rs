@@ -41,6 +41,8 @@ pub(crate) struct LocalTraces {
     /// It has a config, or anything else that `knows_domu` counts.
     pub is_known: bool,
     pub is_off: bool,
+    /// Its config here is a copy, from a host that keeps it without having an entry for it.
+    pub is_new_elsewhere: bool,
 }
 
 impl GuestVerb {
@@ -73,8 +75,8 @@ impl GuestVerb {
             // It goes by way of the home, whose config may have been edited.
             GuestVerb::Restart => false,
             _ if traces.has_domain => true,
-            // A standby may start a domU.
-            GuestVerb::Start => traces.is_known,
+            // A standby may start a domU. But `init` would then make it the home of a new one.
+            GuestVerb::Start => traces.is_known && !traces.is_new_elsewhere,
             // A standby has a replica of its own to show or to repair.
             GuestVerb::Status | GuestVerb::Recover => traces.is_known,
             // Any of its hosts may repeat a `stop`.

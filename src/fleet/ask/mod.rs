@@ -1,17 +1,18 @@
 //! Asks other hosts for their inventories, and then the hosts that their answers name.
 //!
 //! The result is a [`Fleet`]: this host's inventory, and each other host's answer or the reason why
-//! it gave none. Three functions take this host's inventory and build the request themselves:
+//! it gave none. Four functions take this host's inventory and build the request themselves:
 //!
 //! * [`ask_all`] gives an overview, as for `status --fleet`, `where` and `rebalance`.
 //! * [`ask_all_except_failed`] is for `check`, which has asked some hosts before.
+//! * [`locate`] is like `ask_all`, but spares the hosts that have nothing to do with one domU.
 //! * [`ask_for_snapshots`] gets every detail of one domU, as for `stop`, `start` and `forget`.
 //!
 //! They call [`ask`], and so do commands with a request of their own, such as `failover`. It
 //! chooses the hosts, and [`ask_transitively`] sends the request.
 //!
 //! Asking has side effects. A host that responds is no longer declared dead, here or on the hosts
-//! that have answered. The first two functions also save what the others report of old data.
+//! that have answered. The first three functions also save what the others report of old data.
 
 mod declarations;
 mod request;
@@ -32,6 +33,7 @@ use crate::host::peers;
 use crate::host::peers::Peers;
 use crate::host::store::{domu_notes, remembered_fleet};
 use crate::system::System;
+use std::slice;
 
 /// The `asker` of this host's own inventory: no peer has asked for it.
 const NO_ASKER: Option<&HostName> = None;
@@ -57,8 +59,29 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     Ok(fleet)
 }
 
+/// Asks the hosts with the disks of a domU about it, and all hosts only if none of those has it.
+pub(crate) fn locate(context: Context<'_>, domu: &DomuName) -> Result<Fleet, InspectError> {
+    let domus = slice::from_ref(domu);
+    let scope = InventoryScope {
+        domus: vec![(domu.clone(), vec![])],
+        includes_health: false,
+    };
+    let here = local::full_inventory(context, &scope, NO_ASKER)?;
+    let mut hosts = here.peers.clone();
+    hosts.retain(|host| here.may_have_disk_on(domu, host));
+    let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
+    let answers = ask_transitively(context.system, &here, hosts, &request, |_| Vec::new());
+    let fleet = Fleet::new(here, answers);
+    if fleet.domu(domu).current_host().is_none() {
+        return ask_all(context, domus);
+    }
+    note_old_data(context.system, &fleet);
+    Ok(fleet)
+}
+
 /// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed among the
-/// `earlier` answers. It saves the same as [`ask_all`], but asks no witnesses.
+/// `earlier` answers, and those that [`Context::survey`] has. It saves the same as [`ask_all`], but
+/// asks no witnesses.
 pub(crate) fn ask_all_except_failed(
     context: Context<'_>,
     host_state: &HostState,
@@ -66,8 +89,13 @@ pub(crate) fn ask_all_except_failed(
 ) -> Result<Fleet, InspectError> {
     let here = local::full_inventory(context, &InventoryScope::default(), NO_ASKER)?;
     let failed = earlier.iter().filter(|asked| asked.answer.is_err());
+    let surveyed = context.survey.iter().map(|inventory| HostAnswer {
+        host: inventory.host.clone(),
+        answer: Ok(inventory.clone()),
+    });
     let request = FleetRequest {
         earlier_failures: failed.cloned().collect(),
+        surveyed: surveyed.collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
     };
     // `check` needs to know which domUs would lose their quorum, so the tiebreakers that DRBD here
@@ -103,6 +131,7 @@ pub(crate) fn ask_for_snapshots(
         scopes: vec![scope_for_others],
         without_key: WithoutKey::AskNobody,
         earlier_failures: Vec::new(),
+        surveyed: Vec::new(),
         said_to_be_dead: Vec::new(),
     };
     Ok(ask(context.system, here, &request, &[]))

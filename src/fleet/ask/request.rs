@@ -11,6 +11,8 @@ pub(crate) struct FleetRequest {
     pub without_key: WithoutKey,
     /// The hosts that have already failed to answer this command. They are not waited for again.
     pub earlier_failures: Vec<HostAnswer>,
+    /// The answers that the same request has got on another host. They stand in for new ones.
+    pub surveyed: Vec<HostAnswer>,
     /// Each host is also asked whether it can reach these, which are said to be dead. That takes as
     /// long as waiting for them here, so the two waits overlap.
     pub said_to_be_dead: Vec<HostName>,
@@ -47,6 +49,7 @@ impl FleetRequest {
             scopes: vec![scope],
             without_key,
             earlier_failures: Vec::new(),
+            surveyed: Vec::new(),
             said_to_be_dead: Vec::new(),
         }
     }

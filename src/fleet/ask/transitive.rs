@@ -52,7 +52,7 @@ pub(super) fn ask_through(
     // `answers.len()` are yet to be asked.
     while answers.len() < hosts.len() {
         let unasked = &hosts[answers.len()..];
-        let new_answers = ask_unless_failed_earlier(system, peers, here, unasked, request);
+        let new_answers = ask_unless_known(system, peers, here, unasked, request);
         answers.extend(new_answers);
 
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
@@ -75,8 +75,8 @@ pub(super) fn ask_through(
 }
 
 /// Returns an answer or an error for each of `hosts`. One that has failed earlier in this command
-/// is not asked again, and keeps that error.
-fn ask_unless_failed_earlier(
+/// is not asked again, and keeps that error. Nor is one that another host has just surveyed.
+fn ask_unless_known(
     system: &dyn System,
     peers: &mut Peers,
     here: &Inventory,
@@ -86,9 +86,9 @@ fn ask_unless_failed_earlier(
     let mut answers = Vec::new();
     let mut to_ask = Vec::new();
     for host in hosts {
-        let mut failures = request.earlier_failures.iter();
-        match failures.find(|failure| failure.host.same_host(host)) {
-            Some(failure) => answers.push(failure.clone()),
+        let mut known = request.earlier_failures.iter().chain(&request.surveyed);
+        match known.find(|known| known.host.same_host(host)) {
+            Some(known) => answers.push(known.clone()),
             None => to_ask.push(host.clone()),
         }
     }

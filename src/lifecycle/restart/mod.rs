@@ -6,7 +6,6 @@
 
 mod kept_disks;
 
-use std::slice;
 use std::time::Duration;
 
 use super::{LockedDomu, stop};
@@ -18,12 +17,13 @@ use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::history::Operation;
+use crate::core::lifecycle::configs::lost_at_next_start;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
 use crate::core::right_host::GuestVerb;
 use crate::core::start::StartCause;
-use crate::core::start::restart::{cause, config_obstacle, differing_config};
+use crate::core::start::restart::{cause, config_obstacle, device_clash, differing_config};
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
@@ -44,7 +44,7 @@ pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
         ..context
     };
     super::for_each_domu(context, &args.domus, args.verbosity, &|context, name| {
-        let fleet = fleet::ask_all(context, slice::from_ref(name))?;
+        let fleet = fleet::locate(context, name)?;
         let domu = fleet.domu(name);
         match domu.current_host() {
             Some(runner) if *runner.host != fleet.here.host => {
@@ -126,15 +126,27 @@ fn restart_here(
         cause: cause(&locked.here, &planned.disks, has_our_script),
         trust_quorum: false,
     };
-    let obstacle = config_obstacle(overview, &locked.here);
-    if let Some(why) = obstacle.or_else(|| foreseen_refusal(context, &locked, wanted)) {
+    let obstacle = device_clash(&planned.path, &planned.disks)
+        .or_else(|| config_obstacle(overview, &locked.here))
+        .or_else(|| foreseen_refusal(context, &locked, &fleet, wanted));
+    if let Some(why) = obstacle {
         return Err(refused(name, why));
+    }
+    if let Some(lost) = lost_at_next_start(&locked.here, &locked.here, &wanted.own_resources()) {
+        context.warn(msg!(
+            "Warning: with {}, {} loses what it has now: {}",
+            planned.path,
+            name,
+            lost
+        ));
     }
     migration::fail_if_cancelled(context)?;
 
     let recording = HistoryRecorder::begin(context, Operation::Restart, name).with_target(us);
     context.warn(msg!("Shutting down {} on {} ...", name, us));
-    recording.end_with(shut_down_and_start(context, &locked, wanted, timeout))?;
+    recording.end_with(shut_down_and_start(
+        context, &locked, &fleet, wanted, timeout,
+    ))?;
     context.out(msg!("{} is now running on {}.", name, us));
     if domu.is_kept_off() {
         super::start::record_that_it_should_run(context, &domu)?;
@@ -176,6 +188,7 @@ fn check_config_is_current(
 fn foreseen_refusal(
     context: Context<'_>,
     locked: &LockedDomu,
+    fleet: &Fleet,
     wanted: WantedStart<'_>,
 ) -> Option<Note> {
     let (system, here, planned) = (context.system, &locked.here, wanted.planned);
@@ -199,8 +212,9 @@ fn foreseen_refusal(
             }
         }
     }
-    let answers =
-        StartInquiry::new(system, &after).ask_under_lock(system, &after, planned, wanted.cause);
+    let answers = StartInquiry::new(system, &after)
+        .keeping_answers_of_bystanders(&after, planned, fleet)
+        .ask_under_lock(system, &after, planned, wanted.cause);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let receiver = None;
     let refusal = wanted
@@ -213,6 +227,7 @@ fn foreseen_refusal(
 fn shut_down_and_start(
     context: Context<'_>,
     locked: &LockedDomu,
+    fleet: &Fleet,
     wanted: WantedStart<'_>,
     timeout: Duration,
 ) -> CommandResult {
@@ -230,7 +245,7 @@ fn shut_down_and_start(
     let started = if wanted.cause == StartCause::Reboot {
         let kept = KeptDisks::keep(context, here)?;
         let ended = shut_down_guest(context, here, timeout, OnSignal::KeepWaiting);
-        let started = ended.map(|_| start_again(context, locked, wanted));
+        let started = ended.map(|_| start_again(context, locked, fleet, wanted));
         kept.end();
         let started = started.map_err(still_running)?;
         if started.is_err()
@@ -241,7 +256,7 @@ fn shut_down_and_start(
         started
     } else {
         shut_down(context, here, timeout, OnSignal::KeepWaiting).map_err(still_running)?;
-        start_again(context, locked, wanted)
+        start_again(context, locked, fleet, wanted)
     };
     started.map_err(|why| {
         failed(msg!(
@@ -257,11 +272,13 @@ fn shut_down_and_start(
 fn start_again(
     context: Context<'_>,
     locked: &LockedDomu,
+    fleet: &Fleet,
     wanted: WantedStart<'_>,
 ) -> Result<(), Message> {
     let mut starter =
         Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
-    let inquiry = &mut StartInquiry::new(context.system, &locked.host_state);
+    let inquiry = &mut StartInquiry::new(context.system, &locked.host_state)
+        .keeping_answers_of_bystanders(&locked.host_state, wanted.planned, fleet);
     let check = starter.check(&locked.host_state, wanted, inquiry)?;
     let claim = starter.claim(check);
     let result = starter.finish(wanted, claim);

@@ -14,6 +14,7 @@ mod first_decision;
 mod marks;
 mod under_lock;
 
+use crate::core::fleet::Fleet;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::remembered_fleet::RememberedFleet;
@@ -37,6 +38,8 @@ pub(crate) struct StartInquiry {
     disconnected_for_move: Vec<ResourceName>,
     /// What the whole fleet runs. It is asked once, before the first automatic start.
     fleet: Option<RememberedFleet>,
+    /// In a restart: the answers of the hosts that are not asked again.
+    kept_snapshots: Vec<DomuSnapshot>,
     /// The answers about the domU that was asked about last.
     pub last_snapshots: Vec<DomuSnapshot>,
 }
@@ -47,6 +50,7 @@ impl StartInquiry {
             peers: Peers::new(system, &host_state.host),
             disconnected_for_move: Vec::new(),
             fleet: None,
+            kept_snapshots: Vec::new(),
             last_snapshots: Vec::new(),
         }
     }
@@ -75,6 +79,45 @@ impl StartInquiry {
             }
         }
         self.disconnected_for_move = resources.to_vec();
+        self
+    }
+
+    /// Does not ask the hosts again that have no disk of the domU. `fleet` has their snapshots,
+    /// taken under the lock that the caller still holds. They stay good: a host that wants to start
+    /// a domU of this name from other disks asks this one, and gives way to that lock.
+    pub(crate) fn keeping_answers_of_bystanders(
+        mut self,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        fleet: &Fleet,
+    ) -> StartInquiry {
+        // On a shared resource the answers are all the proof there is.
+        if !shared_resources_of(&planned.disks).is_empty() {
+            return self;
+        }
+        let resources = all_resources_of(&planned.disks);
+        let may_have_disk = |host: &HostName| {
+            resources.iter().any(|name| {
+                let configured = host_state.drbd.configured_resource(name);
+                configured.is_none_or(|configured| configured.may_have_host(host))
+            })
+        };
+        let domu = fleet.domu(&planned.domu);
+        for asked in &fleet.others {
+            match &asked.answer {
+                Err(no_answer) if no_answer.is_silence() && !may_have_disk(&asked.host) => {}
+                Ok(there) if !may_have_disk(&there.host) => {
+                    let on_host = domu.on(&there.host);
+                    let snapshot = on_host.and_then(|on_host| on_host.snapshot);
+                    let Some(snapshot) = snapshot.filter(|it| it.lock_holder().is_none()) else {
+                        continue;
+                    };
+                    self.kept_snapshots.push(snapshot.clone());
+                }
+                _ => continue,
+            }
+            self.peers.set_state(&asked.host, PeerState::Skipped);
+        }
         self
     }
 
@@ -114,12 +157,13 @@ impl StartInquiry {
         let resources = all_resources_of(&planned.disks);
         let hosts = hosts_to_ask(host_state, planned);
         self.check_own_declarations(system, host_state, &resources);
-        let snapshots = self.ask_hosts(
+        let mut snapshots = self.ask_hosts(
             system,
             host_state,
             &hosts,
             &[(&planned.domu, resources.clone())],
         );
+        snapshots.extend_from_slice(&self.kept_snapshots);
         let declared_dead =
             self.check_peer_declarations(system, host_state, &snapshots, &resources);
         let unanswered_hosts = self.unanswered_hosts(hosts, &snapshots);

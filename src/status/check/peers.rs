@@ -32,6 +32,7 @@ pub(super) fn ask(
         scopes: request_scopes(here),
         without_key: WithoutKey::AskNobody,
         earlier_failures: Vec::new(),
+        surveyed: Vec::new(),
         said_to_be_dead: Vec::new(),
     };
     if let Some(peer) = &args.peer {

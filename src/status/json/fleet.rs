@@ -68,6 +68,9 @@ struct FleetDomuJson<'a> {
     domains: Vec<DomainJson<'a>>,
     resources: Vec<ResourceOnHostJson<'a>>,
     home: Option<&'a HostName>,
+    /// The file from which this host would start it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    config: Option<&'a str>,
     /// The time of its state entry, preferably on the host that has sent it away.
     since: Option<String>,
     notes: Vec<Note>,
@@ -204,6 +207,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         resources: resources.collect(),
         shown: table_line_json(domu),
         home: domu.home(),
+        config: domu.here().config_path,
         since: domu.state_entry().map(|entry| entry.since.to_string()),
         notes: missing_host_note(domu)
             .into_iter()

@@ -9,6 +9,8 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("true" | ":", _) => Printed::ok(""),
         ("false", _) => Printed::fail(1, ""),
         ("echo", words) => Printed::ok(words.join(" ") + "\n"),
+        // Root's commands begin in its home.
+        ("cat", [path]) if !path.starts_with('/') => cat(ctx, &format!("/root/{path}")),
         ("cat", [path]) => cat(ctx, path),
         ("cp", [from, to]) => copy(ctx, from, to),
         ("mv", [from, to]) => rename(ctx, from, to),
