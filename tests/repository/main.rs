@@ -3,6 +3,7 @@
 
 mod advice;
 mod architecture;
+mod backup;
 mod docs;
 mod french;
 mod package;

@@ -10,10 +10,20 @@ use tempfile::TempDir;
 /// Each tool notes its call, and fails if that begins with `$FAILING`.
 const TOOLS: &str = r#"
 step() { echo "$*" >>calls; [[ "$*" != "$FAILING"* ]]; }
-lvcreate() { step lvcreate && cp dev/vg0/web dev/vg0/web-backup; }
-lvremove() { step lvremove && rm dev/vg0/web-backup; }
+lvcreate() {
+    step lvcreate "$(basename -- "${*: -1}")" || return
+    [[ $1 != --snapshot ]] || cp "$6" "dev/vg0/$5"
+}
+lvremove() { step lvremove && rm "$2"; }
+lvs() { step lvs && echo '  vg0'; }
+mkfs.ext4() { step mkfs; }
+mount() { step mount; }
+debootstrap() { step debootstrap; }
 vgchange() { step vgchange; }
-xen-migrate() { step xen-migrate "$@"; }
+xen-migrate() {
+    step xen-migrate "$@" || return
+    [[ ${3-} != --json ]] || cat "$1.json"
+}
 ssh() { step ssh && (cd "$1" && command "${@:2}"); }
 dd() { step dd && command dd "$@"; }
 gzip() { step gzip && command gzip "$@"; }
@@ -21,19 +31,19 @@ sync() { step sync; }
 drbdadm() {
     step drbdadm "$@" || return
     case $1 in
-        dstate) cat dstate ;;
+        sh-ll-dev) echo "dev/vg0/$2" ;;
+        sh-minor) echo 7 ;;
         sh-dev) echo dev/drbd7 ;;
     esac
 }
 "#;
 
-const NO_STEP: &str = "none";
-const IMAGE: &str = "backup/web.img.gz";
-const DEVICE: &str = "dev/drbd7";
+pub const NO_STEP: &str = "none";
+pub const DEVICE: &str = "dev/drbd7";
 const KEPT_VOLUME: &str = "dom0-alpha/dev/guests/mail";
 
 /// The block of bash on that page that has these words, with relative paths.
-fn recipe(page: &str, words: &str) -> String {
+pub fn recipe(page: &str, words: &str) -> String {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let text = fs::read_to_string(docs.join(page)).unwrap();
     let mut blocks = text.split("```").filter_map(|it| it.strip_prefix("bash\n"));
@@ -41,39 +51,42 @@ fn recipe(page: &str, words: &str) -> String {
     block.replace("=/", "=").replace("/backup/", "backup/")
 }
 
-struct Host(TempDir);
+pub struct Host(TempDir);
 
 impl Host {
-    fn new() -> Host {
+    pub fn new() -> Host {
         let host = Host(TempDir::new().unwrap());
         host.write("calls", "");
-        host.write("dstate", "UpToDate/UpToDate\n");
-        // DRBD's metadata follows the data, and is more than a pipe holds.
-        host.write("dev/vg0/web", &format!("new{}", "m".repeat(200_000)));
         for source in ["srv/images/web.img", "dev/guests/mail"] {
             host.write(source, "new");
         }
-        for target in [IMAGE, DEVICE, KEPT_VOLUME] {
+        for target in [DEVICE, KEPT_VOLUME] {
             host.write(target, "old");
         }
         host
     }
 
-    fn write(&self, file: &str, text: &str) {
+    pub fn write(&self, file: &str, text: &str) {
         let path = self.0.path().join(file);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
 
-    fn read(&self, file: &str) -> String {
+    pub fn read(&self, file: &str) -> String {
         String::from_utf8_lossy(&fs::read(self.0.path().join(file)).unwrap()).into_owned()
     }
 
-    fn has_snapshot(&self) -> bool {
-        self.0.path().join("dev/vg0/web-backup").exists()
+    /// The names in a folder, sorted.
+    pub fn list(&self, folder: &str) -> Vec<String> {
+        let files = fs::read_dir(self.0.path().join(folder)).unwrap();
+        let mut names =
+            Vec::from_iter(files.map(|it| it.unwrap().file_name().into_string().unwrap()));
+        names.sort();
+        names
     }
 
-    fn succeeds(&self, recipe: &str, failing_step: &str) -> bool {
+    /// What the recipe prints on standard error is in the file `errors` afterwards.
+    pub fn succeeds(&self, recipe: &str, failing_step: &str) -> bool {
         #[expect(clippy::disallowed_methods, reason = "the recipes are shell commands")]
         let output = Command::new("bash")
             .args(["-c", &format!("{TOOLS}{recipe}")])
@@ -81,54 +94,33 @@ impl Host {
             .current_dir(self.0.path())
             .output()
             .unwrap();
-        eprint!("{}", String::from_utf8_lossy(&output.stderr));
+        let errors = String::from_utf8_lossy(&output.stderr);
+        eprint!("{errors}");
+        self.write("errors", &errors);
         output.status.success()
     }
 }
 
-fn backup() -> String {
-    recipe("disks.md", "lvcreate")
-}
-
-fn restore() -> String {
-    recipe("disks.md", "zcat")
+#[test]
+fn only_a_new_volume_gets_a_file_system() {
+    let (host, install) = (Host::new(), recipe("guests.md", "debootstrap"));
+    assert!(!host.succeeds(&install, "lvcreate"));
+    assert!(!host.read("calls").contains("mkfs"));
+    assert!(!host.succeeds(&install, "mount"));
+    assert!(!host.read("calls").contains("debootstrap"));
+    assert!(host.succeeds(&install, NO_STEP));
+    assert!(host.read("calls").contains("debootstrap"));
 }
 
 #[test]
-fn a_backup_can_be_restored() {
-    let host = Host::new();
-    assert!(host.succeeds(&backup(), NO_STEP));
-    assert!(!host.has_snapshot());
-    assert!(host.succeeds(&restore(), NO_STEP));
-    assert_eq!(host.read("backup/web.img"), host.read("dev/vg0/web"));
-    assert!(
-        host.read("calls")
-            .contains("disk add web2 --image backup/web.img ")
-    );
-}
-
-#[test]
-fn a_failed_backup_keeps_the_last_image() {
-    let host = Host::new();
-    for step in ["drbdadm", "lvcreate", "dd", "gzip", "sync"] {
-        assert!(!host.succeeds(&backup(), step), "{step}");
-        assert_eq!(host.read(IMAGE), "old", "{step}");
-        assert!(!host.has_snapshot(), "{step}");
+fn only_the_disk_of_a_stopped_guest_is_mounted() {
+    let (host, repair) = (Host::new(), recipe("guests.md", "drbdadm primary"));
+    for step in ["xen-migrate stop", "drbdadm primary"] {
+        assert!(!host.succeeds(&repair, step), "{step}");
+        assert!(!host.read("calls").contains("mount"), "{step}");
     }
-    host.write("dstate", "Inconsistent/UpToDate\n");
-    assert!(!host.succeeds(&backup(), NO_STEP));
-    assert_eq!(host.read(IMAGE), "old");
-}
-
-#[test]
-fn a_restore_ends_at_a_damaged_image_or_a_failed_step() {
-    let host = Host::new();
-    assert!(!host.succeeds(&restore(), NO_STEP));
-    assert!(!host.read("calls").contains("disk add"));
-
-    assert!(host.succeeds(&backup(), NO_STEP));
-    assert!(!host.succeeds(&restore(), "xen-migrate"));
-    assert_eq!(host.read(DEVICE), "old");
+    assert!(host.succeeds(&repair, NO_STEP));
+    assert!(host.read("calls").contains("mount"));
 }
 
 #[test]

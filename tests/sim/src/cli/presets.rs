@@ -150,6 +150,14 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
         }
     }
     lab.with(|fleet| fleet.add_storage());
+    if matches!(new.preset, Preset::Fresh) {
+        lab.with(|fleet| {
+            fleet
+                .host_mut("dom0-alpha")
+                .volumes
+                .push(installed_system())
+        });
+    }
     let folder = as_fault(Folder::make(&new.target, lab, &build::programs(tool)?))?;
     as_fault(folder.set_pace(new.pace))?;
     Ok(folder)
@@ -178,6 +186,17 @@ fn before_setup(lab: Lab) -> Lab {
         }
     });
     lab
+}
+
+/// The plain volume on which docs/guests.md installs Debian.
+fn installed_system() -> sim::model::lvm::LogicalVolume {
+    sim::model::lvm::LogicalVolume {
+        group: "vg0".to_string(),
+        name: "web-plain".to_string(),
+        bytes: 1 << 30,
+        has_held_data: true,
+        ..Default::default()
+    }
 }
 
 /// Sets what docs/first-migration.md asks for in drbd.conf. DRBD 8.3 cannot allow two Primaries at

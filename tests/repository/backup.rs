@@ -1,0 +1,189 @@
+//! Runs `debian/examples/backup-domu`, and the restores of docs/backup.md. The script gets what
+//! `xen-migrate` prints on simulated hosts. The other tools are those of [`super::recipes`].
+
+use sim::Lab;
+use sim::script::{perform, set_up};
+
+use super::recipes::{DEVICE, Host, NO_STEP, recipe};
+
+const SCRIPT: &str = include_str!("../../debian/examples/backup-domu");
+const STANDBY: &str = "h02";
+const IMAGE: &str = "backup/web.backup/web.img.gz";
+const DISK_BYTES: usize = 512;
+
+/// h01 runs web on the disks web and web-data, which are mirrored on h02.
+fn fleet(drbd: &str) -> Lab {
+    let lab = set_up(&format!("scattered {drbd} 3 3\nstorage")).unwrap();
+    for disk in ["web", "web-data", "web2"] {
+        type_at_home(
+            &lab,
+            &format!("disk add {disk} --size 1G --on h01,h02 --yes"),
+        );
+    }
+    write_config(&lab, r#""drbd:web,xvda,w", "drbd:web-data,xvdb,w""#);
+    type_at_home(&lab, "start web");
+    type_at_home(&lab, "init --write");
+    lab
+}
+
+fn write_config(lab: &Lab, disks: &str) {
+    let config = format!(
+        "name = \"web\"\ntype = \"pvh\"\nmemory = 64\nkernel = \"/root/domu/vmlinuz\"\ndisk = [ {disks} ]\n"
+    );
+    lab.put("h01", "/etc/xen/drbd-auto/web.cfg", &config);
+}
+
+fn type_at_home(lab: &Lab, command: &str) {
+    perform(lab, &format!("h01$ xen-migrate {command}")).unwrap();
+}
+
+/// The folder in which the script runs, as on the host `name`.
+fn host_of(lab: &Lab, name: &str) -> Host {
+    let host = Host::new();
+    for verb in ["where", "status"] {
+        let json = lab.run(name, &["xen-migrate", verb, "web", "--json"]).out;
+        host.write(&format!("{verb}.json"), &json.replace("\"/", "\""));
+    }
+    for path in [
+        "/var/lib/xen-migrate/configs/web.cfg",
+        "/etc/xen/drbd-auto/web.cfg",
+    ] {
+        if let Some(config) = lab.file(name, path) {
+            host.write(&path[1..], &config);
+        }
+    }
+    host.write("sys/block/drbd7/size", "1\n");
+    for disk in ["web", "web-data", "web2"] {
+        host.write(&format!("dev/vg0/{disk}"), &(data_of(disk) + "metadata"));
+    }
+    host.write(IMAGE, "old");
+    host
+}
+
+fn data_of(disk: &str) -> String {
+    format!("{disk:DISK_BYTES$}")
+}
+
+fn backup() -> String {
+    let script = SCRIPT
+        .replace("\"/dev/", "\"dev/")
+        .replace("\"/sys/", "\"sys/");
+    format!("set -- web backup\n{script}")
+}
+
+fn has_snapshot(host: &Host) -> bool {
+    let mut volumes = host.list("dev/vg0").into_iter();
+    volumes.any(|name| name.ends_with("-backup"))
+}
+
+fn assert_fails_with(host: &Host, words: &str) {
+    assert!(!host.succeeds(&backup(), NO_STEP));
+    assert!(
+        host.read("errors").contains(words),
+        "{}",
+        host.read("errors")
+    );
+    assert_eq!(host.read(IMAGE), "old");
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_backup_has_the_config_and_all_disks_and_can_be_restored() {
+    let host = host_of(&fleet("8.4"), STANDBY);
+    assert!(host.succeeds(&backup(), NO_STEP));
+    assert_eq!(
+        host.list("backup/web.backup"),
+        ["web-data.img.gz", "web.cfg", "web.img.gz"]
+    );
+    assert!(
+        host.read("backup/web.backup/web.cfg")
+            .contains("drbd:web-data")
+    );
+    assert!(!has_snapshot(&host));
+    let calls = host.read("calls");
+    assert!(calls.rfind("lvcreate") < calls.find("\ndd"), "{calls}");
+
+    assert!(host.succeeds(&recipe("backup.md", "disk add"), NO_STEP));
+    assert_eq!(host.read("backup/web.img"), data_of("web"));
+    assert!(
+        host.read("calls")
+            .contains("disk add web2 --image backup/web.img ")
+    );
+    assert!(host.succeeds(&recipe("backup.md", "sh-dev"), NO_STEP));
+    assert_eq!(host.read(DEVICE), data_of("web"));
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_failed_backup_keeps_the_last_one_and_leaves_no_snapshot() {
+    let host = host_of(&fleet("8.4"), STANDBY);
+    let second_snapshot = "lvcreate web-data";
+    for step in [
+        "xen-migrate",
+        "drbdadm",
+        "lvs",
+        "lvcreate",
+        second_snapshot,
+        "dd",
+        "gzip",
+        "sync",
+    ] {
+        assert!(!host.succeeds(&backup(), step), "{step}");
+        assert_eq!(host.read(IMAGE), "old", "{step}");
+        assert!(!has_snapshot(&host), "{step}");
+    }
+    assert!(!host.succeeds(&backup(), "lvremove"));
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_backup_follows_a_restored_disk_and_a_stopped_guest() {
+    let lab = fleet("9");
+    type_at_home(&lab, "stop web");
+    assert!(host_of(&lab, STANDBY).succeeds(&backup(), NO_STEP));
+
+    write_config(&lab, r#""drbd:web2,xvda,w""#);
+    type_at_home(&lab, "start web");
+    let host = host_of(&lab, STANDBY);
+    assert!(host.succeeds(&backup(), NO_STEP));
+    assert_eq!(host.list("backup/web.backup"), ["web.cfg", "web2.img.gz"]);
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_host_without_a_current_replica_makes_no_backup() {
+    for drbd in ["8.4", "9"] {
+        let lab = fleet(drbd);
+        assert_fails_with(&host_of(&lab, "h03"), "h03 has no replica");
+
+        perform(&lab, "cut drbd h01 h02").unwrap();
+        perform(&lab, "pass 60s").unwrap();
+        assert_fails_with(&host_of(&lab, STANDBY), "web is not ");
+        assert!(host_of(&lab, "h01").succeeds(&backup(), NO_STEP));
+    }
+    let lab = fleet("8.4");
+    type_at_home(&lab, "disk move web-data --from h02 --to h03 --yes");
+    assert_fails_with(&host_of(&lab, STANDBY), "h02 has no replica");
+}
+
+#[test]
+fn a_restore_ends_at_a_damaged_image_or_a_failed_step() {
+    let host = Host::new();
+    let (to_new_disk, in_place) = (
+        recipe("backup.md", "disk add"),
+        recipe("backup.md", "sh-dev"),
+    );
+    host.write(IMAGE, "damaged");
+    assert!(!host.succeeds(&to_new_disk, NO_STEP));
+    assert!(!host.succeeds(&in_place, NO_STEP));
+    assert_eq!(host.read("calls"), "gzip\n");
+
+    assert!(host.succeeds(&format!("printf new | gzip >{IMAGE}"), NO_STEP));
+    assert!(!host.succeeds(&to_new_disk, "xen-migrate"));
+    for step in ["drbdadm primary", "drbdadm sh-dev", "dd"] {
+        assert!(!host.succeeds(&in_place, step), "{step}");
+        assert_eq!(host.read(DEVICE), "old", "{step}");
+    }
+    assert!(host.succeeds(&in_place, NO_STEP));
+    assert_eq!(host.read(DEVICE), "new");
+}
