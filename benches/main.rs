@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods)] // It measures real time and starts real programs.
 
 mod daemon;
+mod disk;
 #[path = "../tests/programs/sshd/dom0.rs"]
 #[allow(dead_code)]
 mod dom0;
@@ -23,7 +24,7 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 11] = [
+const GROUPS: [(&str, Measure); 12] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
@@ -33,6 +34,7 @@ const GROUPS: [(&str, Measure); 11] = [
     ("status", status::rows),
     ("fleet", fleet::rows),
     ("plan", plan::rows),
+    ("disk", disk::rows),
     ("start", start::rows),
     ("daemon", daemon::rows),
 ];

@@ -45,9 +45,9 @@ pub enum DiskVerb {
         /// The DRBD resource
         #[arg(value_name = "NAME", value_parser = resource)]
         name: ResourceName,
-        /// The size that the guest gets, as 10G
-        #[arg(long, value_parser = expected::<Size>)]
-        size: Size,
+        /// The size that the guest gets, as 20G, or how much more, as +5G
+        #[arg(long, value_parser = new_size)]
+        size: NewSize,
         #[command(flatten)]
         consent: DiskConsent,
     },
@@ -118,6 +118,19 @@ pub struct DiskConsent {
     /// Do not ask
     #[arg(long)]
     pub yes: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum NewSize {
+    Whole(Size),
+    More(Size),
+}
+
+fn new_size(word: &str) -> Result<NewSize, BadValue> {
+    match word.strip_prefix('+') {
+        Some(more) => expected(more).map(NewSize::More),
+        None => expected(word).map(NewSize::Whole),
+    }
 }
 
 /// `None`: `ALL`.

@@ -1,13 +1,16 @@
 //! Finds the hosts, gives them orders, and keeps the [`Survey`] of them.
 
 use super::serve::{self, DiskAnswer, DiskOrder};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::survey::{HostDisks, MissingHost, Survey};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::message::Message;
 use crate::core::names::{HostName, add_host};
 use crate::host::context::Context;
+use crate::peer::retry;
 use crate::peer::root_login::RootLogin;
-use crate::peer::root_program::{first_step, is_silence, read_report, step_call};
+use crate::peer::root_program::{first_step, is_silence, read_report, step_call, step_call_here};
+use crate::peer::ssh::SshFailure;
 use crate::system::{Call, CallError, Output};
 use crate::{migration, msg};
 use std::mem;
@@ -100,10 +103,53 @@ impl<'a> DiskHosts<'a> {
     pub(super) fn order(&self, host: &HostName, order: &DiskOrder) -> Result<DiskAnswer, Message> {
         self.survey.host(host).map_err(|why| why.what)?;
         let answer = match self.call(host, order) {
-            Some(call) => read_answer(self.context.system.run(&call)),
+            Some(call) => read_answer(self.run_all(&[call], order.can_be_repeated()).remove(0)),
             None => serve::perform(self.context, order),
         };
         answer.map_err(|why| msg!("{}: {}", host, why))
+    }
+
+    /// Gives each host its order at the same time. The error is that of the first that has failed.
+    pub(super) fn order_all(&self, orders: &[(HostName, DiskOrder)]) -> Result<(), Message> {
+        if let [(host, order)] = orders {
+            return self.order(host, order).map(drop);
+        }
+        let mut calls = Vec::new();
+        for (host, order) in orders {
+            self.survey.host(host).map_err(|why| why.what)?;
+            calls.push(match self.call(host, order) {
+                Some(call) => call,
+                None => step_call_here(self.context.system, order),
+            });
+        }
+        let can_be_repeated = orders.iter().all(|(_, order)| order.can_be_repeated());
+        for ((host, _), output) in orders.iter().zip(self.run_all(&calls, can_be_repeated)) {
+            read_answer(output).map_err(|why| msg!("{}: {}", host, why))?;
+        }
+        Ok(())
+    }
+
+    /// Hours of work take hundreds of logins, so one that fails is tried again.
+    fn run_all(&self, calls: &[Call], can_be_repeated: bool) -> Vec<Result<Output, CallError>> {
+        let is_worth_repeating = |output: &Output| match SshFailure::of(&output.stderr) {
+            _ if output.code() != Some(255) => false,
+            Some(failure) => !failure.is_fault_of_setup(),
+            None => can_be_repeated,
+        };
+        let system = self.context.system;
+        retry::run_all_while(system, calls, &|answer| {
+            answer.as_ref().is_ok_and(is_worth_repeating)
+        })
+    }
+
+    /// This step for each host with a disk of the job, but for those whose release lacks it.
+    pub(super) fn tasks_for_current_hosts(&self, job: &DiskJob, step: &DiskStep) -> Vec<DiskTask> {
+        let sites = job.sites.iter().filter(|site| site.has_disks());
+        let hosts = sites.filter_map(|site| self.survey.find(&site.host));
+        let current = hosts.filter(|host| host.can_rehearse);
+        current
+            .map(|host| (host.host.clone(), step.clone()))
+            .collect()
     }
 
     /// Inspects these hosts again. One that no longer answers is missing from then on.
@@ -123,10 +169,7 @@ impl<'a> DiskHosts<'a> {
                 calls.push(call);
             }
         }
-        for (host, output) in others
-            .into_iter()
-            .zip(self.context.system.run_all(&calls, calls.len().max(1)))
-        {
+        for (host, output) in others.into_iter().zip(self.run_all(&calls, true)) {
             match remote_facts(output) {
                 Ok(facts) => self.replace(facts, with_domus),
                 Err(missing) => {

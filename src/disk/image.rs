@@ -2,6 +2,7 @@
 
 use super::lvm;
 use super::steps::query;
+use crate::core::disk::job::DiskImage;
 use crate::core::disk::volume::VolumeName;
 use crate::core::message::Message;
 use crate::core::size::Size;
@@ -10,9 +11,10 @@ use crate::system::System;
 use std::path::Path;
 
 /// How files begin that would have to be unpacked or converted.
-const OTHER_FORMATS: [(&[u8], &str); 10] = [
+const OTHER_FORMATS: [(&[u8], &str); 16] = [
     (b"QFI\xfb", "qcow"),
     (b"KDMV", "VMDK"),
+    (b"# Disk DescriptorFile", "VMDK"),
     (b"conectix", "VHD"),
     (b"vhdxfile", "VHDX"),
     (b"<<< ", "VDI"),
@@ -21,40 +23,119 @@ const OTHER_FORMATS: [(&[u8], &str); 10] = [
     (b"\x28\xb5\x2f\xfd", "zstd"),
     (b"BZh", "bzip2"),
     (b"PK\x03\x04", "zip"),
+    (b"\x89LZO", "lzo"),
+    (b"\x04\x22\x4d\x18", "lz4"),
+    (b"\x02\x21\x4c\x18", "lz4"),
+    (b"7z\xbc\xaf", "7z"),
+    (b"VMA\0", "VMA"),
 ];
 
-/// Its size, if it can be copied as it is.
-pub(super) fn usable_size(system: &dyn System, path: &str) -> Result<Size, Message> {
+/// A tar archive, as OVA and XVA are too, has this word at this offset.
+const TAR: (&[u8], usize) = (b"ustar", 257);
+
+/// The magic numbers of DRBD's metadata: of 8.4, of 8.4 while it is attached, and of 9.
+const DRBD_MAGICS: [u32; 3] = [0x8374_026b, 0x8374_026c, 0x8374_026d];
+
+/// The error says why it cannot be copied as it is.
+pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Message> {
     let name = VolumeName::of_path(path);
     let volumes = lvm::volumes(system)?;
-    if let Some(volume) = volumes.iter().find(|it| Some(&it.name) == name.as_ref()) {
-        if volume.is_open {
+    let (size, version) = match volumes.iter().find(|it| Some(&it.name) == name.as_ref()) {
+        Some(volume) if volume.is_open => {
             return Err(msg!("{} is in use; take a snapshot of it instead", path));
         }
-        return Ok(volume.size);
+        Some(volume) => (volume.size, volume.uuid.clone()),
+        None => examine_file(system, path)?,
+    };
+    if is_inconsistent_replica(system, path, size)? {
+        return Err(msg!(
+            "{} is an Inconsistent replica of DRBD, which has only a part of the data",
+            path
+        ));
     }
+    Ok(DiskImage {
+        path: path.to_string(),
+        size,
+        version,
+    })
+}
 
-    let shown = query(
-        system,
-        "stat",
-        &["-L", "-c", "%s %F", "--", &system.real_path(path)],
-    )?;
-    let bytes = shown
-        .trim()
-        .strip_suffix(" regular file")
-        .and_then(|it| it.parse::<u64>().ok());
-    let bytes =
-        bytes.ok_or_else(|| msg!("{} is neither a file with data nor a logical volume", path))?;
-    let head = system.read_part(Path::new(path), 0, bytes.min(8) as usize)?;
-    match OTHER_FORMATS
-        .iter()
-        .find(|(magic, _)| head.starts_with(magic))
-    {
-        Some((_, format)) => Err(msg!(
+/// Its size, and the time of its last change.
+fn examine_file(system: &dyn System, path: &str) -> Result<(Size, Option<String>), Message> {
+    let real_path = system.real_path(path);
+    let shown = query(system, "stat", &["-L", "-c", "%s %Y %F", "--", &real_path])?;
+    let no_image = || msg!("{} is neither a file with data nor a logical volume", path);
+    let numbers = shown.trim().strip_suffix(" regular file");
+    let (bytes, changed) = numbers
+        .and_then(|it| it.split_once(' '))
+        .ok_or_else(no_image)?;
+    let bytes: u64 = bytes.parse().map_err(|_| no_image())?;
+    let head = system.read_part(Path::new(path), 0, bytes.min(512) as usize)?;
+    match other_format(&head) {
+        Some(format) => Err(msg!(
             "{} is a {} file; unpack it, or convert it to a raw image",
             path,
             format
         )),
-        None => Ok(Size(bytes)),
+        None => Ok((Size(bytes), Some(changed.to_string()))),
+    }
+}
+
+fn other_format(head: &[u8]) -> Option<&'static str> {
+    let (word, offset) = TAR;
+    if head.get(offset..).is_some_and(|it| it.starts_with(word)) {
+        return Some("tar");
+    }
+    let (_, format) = OTHER_FORMATS
+        .iter()
+        .find(|(magic, _)| head.starts_with(magic))?;
+    Some(format)
+}
+
+/// Internal metadata has its superblock in the last whole 4 KiB. The flags are at byte 56 of that,
+/// and the magic number follows them. `drbdmeta` would need a minor that is free.
+fn is_inconsistent_replica(system: &dyn System, path: &str, size: Size) -> Result<bool, Message> {
+    const CONSISTENT: u32 = 1;
+    let Some(block) = (size.0 / 4096).checked_sub(1) else {
+        return Ok(false);
+    };
+    let bytes = system.read_part(Path::new(path), block * 4096 + 56, 8);
+    let bytes = bytes.map_err(|why| msg!("{}: {}", path, why))?;
+    let both = u64::from_be_bytes(bytes.try_into().unwrap_or_default());
+    let (flags, magic) = ((both >> 32) as u32, both as u32);
+    Ok(DRBD_MAGICS.contains(&magic) && flags & CONSISTENT == 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::real::RealSystem;
+
+    #[test]
+    fn archives_are_known_by_their_first_block() {
+        let tar = [&[b'a'; 257][..], b"ustar\x0000"].concat();
+        assert_eq!(other_format(&tar), Some("tar"));
+        assert_eq!(other_format(b"\x89LZO\0\r\n"), Some("lzo"));
+        assert_eq!(other_format(b"\x04\x22\x4d\x18d"), Some("lz4"));
+        assert_eq!(other_format(&[0; 512]), None);
+    }
+
+    #[test]
+    fn the_flags_of_a_superblock_are_read() {
+        // As `drbdmeta` 9.22 has written them, after `create-md` and `set-gi`.
+        for (bytes, is_inconsistent) in [
+            (b"\0\0\0\x80\x83\x74\x02\x6b", true),
+            (b"\0\0\0\x80\x83\x74\x02\x6d", true),
+            (b"\0\0\0\x81\x83\x74\x02\x6b", false),
+            (&[0; 8], false),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let mut image = vec![0; 9000];
+            image[4096 + 56..4096 + 64].copy_from_slice(bytes);
+            std::fs::write(root.path().join("image"), image).unwrap();
+            let system = RealSystem::new(Some(root.path().to_path_buf()));
+            let found = is_inconsistent_replica(&system, "/image", Size(9000));
+            assert_eq!(found, Ok(is_inconsistent));
+        }
     }
 }

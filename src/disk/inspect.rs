@@ -1,7 +1,7 @@
 //! Reads the [`HostDisks`] of this host. What cannot be read is an error, and never an empty list.
 
 use super::steps::{promotion_mark, query};
-use super::{COMMAND_LOCK, lvm};
+use super::{COMMAND_LOCK, fill, lvm};
 use crate::core::disk::edit::FileText;
 use crate::core::disk::survey::{DRBD_CONF, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::disk::volume::VolumeName;
@@ -16,15 +16,16 @@ use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
 use crate::host::act::services::{exists, read};
 use crate::host::context::Context;
+use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lock, former_replicas, remembered_fleet, status_file,
+    dead_hosts, disk_jobs, domu_lock, former_replicas, growing_disks, remembered_fleet, status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
 use crate::peer::ssh;
-use crate::system::{Call, System};
+use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -38,7 +39,18 @@ pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisk
     let (drbd, conf) = read_drbd(system, &us)?;
     let is_in_cluster = cluster_status::our_config(system).is_some();
     let wants_handlers = is_in_cluster || !drbd.conf.with_our_handler.is_empty();
+    let volumes = drbd.conf.resources.iter().flat_map(|it| &it.volumes);
+    let below_drbd = Vec::from_iter(volumes.map(|volume| volume.disk.as_str()));
+    let with_sectors = |disk: &&str| Some((disk.to_string(), sector_size(system, disk)?));
+    let names = drbd.conf.resources.iter().map(|it| it.resource.clone());
     let mut host = HostDisks {
+        groups: lvm::groups(system, &below_drbd)?,
+        sector_sizes: below_drbd.iter().filter_map(with_sectors).collect(),
+        owed_verifies: names
+            .filter(|name| growing_disks::owed_verify(system, name).is_some())
+            .collect(),
+        last_fills: BTreeMap::new(),
+        can_rehearse: true,
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
             .into_iter()
@@ -60,7 +72,6 @@ pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisk
         never_written: Vec::new(),
         with_unused_metadata: Vec::new(),
         left_promoted: Vec::new(),
-        groups: lvm::groups(system)?,
         volumes: lvm::volumes(system)?,
         files: BTreeMap::new(),
         symlinks: Vec::new(),
@@ -75,6 +86,7 @@ pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisk
         host: us,
     };
     host.peers = known_hosts(system, &host);
+    host.last_fills = fill::last_fills(system, &host.jobs);
     add_files(system, &mut host)?;
     add_metadata(system, &mut host);
     // A tiebreaker need not have Xen.
@@ -95,7 +107,14 @@ pub(super) fn read_drbd(
     system: &dyn System,
     us: &HostName,
 ) -> Result<(DrbdState, ConfLayout), Message> {
-    let dump = system.run(&drbd::argv::dump_xml())?;
+    read_dump(system, us, system.run(&drbd::argv::dump_xml())?)
+}
+
+pub(super) fn read_dump(
+    system: &dyn System,
+    us: &HostName,
+    dump: Output,
+) -> Result<(DrbdState, ConfLayout), Message> {
     let drbd = parse_drbd_conf(system, us, Ok(dump.clone())).with_current_replicas(system);
     if !drbd.read_errors.is_empty() {
         return Err(Message::plain(drbd.read_errors.join("; ")));

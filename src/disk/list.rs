@@ -5,17 +5,22 @@ use super::output::print_left_volumes;
 use crate::cli::disk::DiskArgs;
 use crate::core::advice::Advice;
 use crate::core::disk::listing::{DiskListing, ListedDisk, volumes_in_reserve};
+use crate::core::disk::resync::Pace;
 use crate::core::drbd::Disk;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::names::join;
+use crate::core::names::{join, unique};
 use crate::core::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
+use std::time::Duration;
+
+const MEASURING_TIME: Duration = Duration::from_secs(3);
 
 pub(super) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
-    let survey = DiskHosts::find(context, &[], args.program.as_ref())?.survey;
-    let listing = DiskListing::of(&survey);
+    let mut hosts = DiskHosts::find(context, &[], args.program.as_ref())?;
+    let listing = listing_with_paces(&mut hosts)?;
+    let survey = hosts.survey;
     if args.json {
         let text = serde_json::to_string_pretty(&listing).map_err(failed)?;
         context.console.say(To::Machine, &text);
@@ -32,6 +37,35 @@ pub(super) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
     } else {
         Exit::Unreachable
     })
+}
+
+/// DRBD does not tell the rate of a resync in the same way everywhere, so this measures it.
+fn listing_with_paces(hosts: &mut DiskHosts<'_>) -> CommandResult<DiskListing> {
+    let (context, first) = (hosts.context, DiskListing::of(&hosts.survey));
+    let resyncing = first.disks.iter().filter(|it| it.resync_kib_left.is_some());
+    let names = unique(
+        resyncing
+            .flat_map(|it| &it.replicas)
+            .map(|it| it.host.clone()),
+    );
+    if names.is_empty() {
+        return Ok(first);
+    }
+    let mut look = || -> CommandResult<(Duration, DiskListing)> {
+        let began = context.system.clock();
+        hosts.refresh(&names, false)?;
+        Ok((began, DiskListing::of(&hosts.survey)))
+    };
+    let (then, earlier) = look()?;
+    context.sleep(MEASURING_TIME);
+    let (now, mut listing) = look()?;
+    for (disk, before) in listing.disks.iter_mut().zip(&earlier.disks) {
+        let left = before.resync_kib_left.zip(disk.resync_kib_left);
+        if let Some((kib_before, kib)) = left.filter(|_| disk.name == before.name) {
+            disk.resync_pace = Pace::between(kib_before << 10, kib << 10, now - then);
+        }
+    }
+    Ok(listing)
 }
 
 fn print(context: Context<'_>, listing: &DiskListing) {
@@ -54,6 +88,11 @@ fn print(context: Context<'_>, listing: &DiskListing) {
         ]);
     }
     console.print_table(&rows, colors, true);
+    for disk in &listing.disks {
+        if let Some(pace) = &disk.resync_pace {
+            context.out(msg!("Resync of {}: {}", disk.name, pace));
+        }
+    }
 
     let mut rows = vec![
         [msg!("HOST"), msg!("GROUP"), msg!("FREE")]

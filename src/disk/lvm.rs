@@ -1,38 +1,91 @@
-//! Reads the volume groups and the logical volumes of this host.
+//! Reads the volume groups and the logical volumes of this host, and spells LVM's commands.
 
 use super::steps::output_of;
-use crate::core::disk::volume::{LvmVolume, VolumeGroup, VolumeName};
+use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::disk::volume::{LvmVolume, VolumeGroup, VolumeName, tag_of_job};
 use crate::core::message::Message;
 use crate::core::size::Size;
+use crate::host::observe::block_layers::{lies_on_drbd, sector_size};
 use crate::msg;
 use crate::system::{Call, CallError, System};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-pub(super) fn groups(system: &dyn System) -> Result<Vec<VolumeGroup>, Message> {
-    report(
-        system,
-        "vgs",
-        "vg_name,vg_attr,vg_free,vg_extent_size",
-        |fields| {
-            let [name, attributes, free, extent] = fields else {
-                return None;
-            };
-            Some(VolumeGroup {
-                name: name.to_string(),
-                free: Size(free.parse().ok()?),
-                extent: Size(extent.parse().ok()?),
-                is_partial: attributes.get(3..4)? == "p",
-            })
-        },
-    )
+/// The program and the words for a step that takes space. The rehearsal has the same.
+pub(super) fn command_for(job: &DiskJob, step: &DiskStep) -> Option<(&'static str, Vec<String>)> {
+    let (program, words): (_, &[&str]) = match step {
+        // `--yes` wipes the signatures that an earlier volume has left in this space.
+        DiskStep::CreateVolume(name, size) => (
+            "lvcreate",
+            &[
+                "--yes",
+                "--addtag",
+                &tag_of_job(job.id),
+                "-L",
+                &format!("{}b", size.0),
+                "-n",
+                &name.temporary(job.id).name,
+                &name.group,
+            ],
+        ),
+        DiskStep::ExtendVolume(name, size) => (
+            "lvextend",
+            &["-L", &format!("{}b", size.0), &name.to_string()],
+        ),
+        _ => return None,
+    };
+    Some((program, words.iter().map(|word| word.to_string()).collect()))
+}
+
+/// `below_drbd`: the disks that drbd.conf names here.
+pub(super) fn groups(
+    system: &dyn System,
+    below_drbd: &[&str],
+) -> Result<Vec<VolumeGroup>, Message> {
+    // There is a row for each disk of a group.
+    let columns = "vg_name,vg_attr,vg_free,vg_extent_size,pv_name";
+    let rows = report(system, "vgs", columns, |fields| {
+        let [name, attributes, free, extent, more @ ..] = fields else {
+            return None;
+        };
+        let group = VolumeGroup {
+            name: name.to_string(),
+            free: Size(free.parse().ok()?),
+            extent: Size(extent.parse().ok()?),
+            is_partial: attributes.get(3..4)? == "p",
+            is_on_drbd: false,
+            sector_sizes: Vec::new(),
+        };
+        Some((group, filled(more, 0)))
+    })?;
+    let resolved = |path: &str| system.resolve(Path::new(path)).unwrap_or(path.to_string());
+    let below_drbd = Vec::from_iter(below_drbd.iter().map(|path| resolved(path)));
+    let mut groups = BTreeMap::new();
+    for (group, disk) in rows {
+        let group = groups.entry(group.name.clone()).or_insert(group);
+        let Some(disk) = disk else {
+            continue;
+        };
+        group.is_on_drbd |= lies_on_drbd(system, &disk) || below_drbd.contains(&resolved(&disk));
+        let size = sector_size(system, &disk).filter(|it| !group.sector_sizes.contains(it));
+        group.sector_sizes.extend(size);
+    }
+    Ok(groups.into_values().collect())
+}
+
+/// A field that may be empty.
+fn filled(fields: &[&str], position: usize) -> Option<String> {
+    let field = fields.get(position).filter(|it| !it.is_empty())?;
+    Some(field.to_string())
 }
 
 pub(super) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
     report(
         system,
         "lvs",
-        "vg_name,lv_name,lv_attr,lv_size,origin_size,lv_tags",
+        "vg_name,lv_name,lv_attr,lv_size,origin_size,lv_tags,pool_lv,data_percent,lv_uuid",
         |fields| {
-            let [group, name, attributes, size, origin_size, tags] = fields else {
+            let [group, name, attributes, size, origin_size, tags, more @ ..] = fields else {
                 return None;
             };
             // The size of a snapshot is that of its store of changes.
@@ -41,16 +94,24 @@ pub(super) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
             } else {
                 size
             };
+            let size = Size(size.parse().ok()?);
+            let used_percent = filled(more, 1).and_then(|it| it.parse::<f64>().ok());
+            let free = used_percent.map(|used| Size((size.0 as f64 * (1.0 - used / 100.0)) as u64));
             Some(LvmVolume {
                 name: VolumeName {
                     group: group.to_string(),
                     name: name.to_string(),
                 },
-                size: Size(size.parse().ok()?),
+                size,
                 tags: tags.split_terminator(',').map(String::from).collect(),
                 // An `X` says that LVM cannot tell.
                 is_open: attributes.get(5..6)? != "-",
                 is_thin: attributes.starts_with('V'),
+                pool: filled(more, 0),
+                free_in_pool: free.filter(|_| attributes.starts_with('t')),
+                is_raid: matches!(attributes.get(6..7)?, "r" | "m"),
+                has_snapshot: attributes.starts_with(['o', 'O']),
+                uuid: filled(more, 2),
             })
         },
     )

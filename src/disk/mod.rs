@@ -4,6 +4,7 @@
 //! The host on which it is typed drives the work ([`hosts`], [`work`]). Each host, this one too,
 //! answers its orders ([`serve`]) by what it sees ([`inspect`]) and does ([`steps`]).
 
+mod fill;
 mod hosts;
 mod image;
 mod inspect;
@@ -11,9 +12,12 @@ mod list;
 mod lvm;
 mod output;
 mod progress;
+mod rehearsal;
 mod request;
+mod resync_rate;
 mod serve;
 mod steps;
+mod verify;
 mod work;
 
 use crate::cli::disk::{DiskArgs, DiskVerb};
@@ -87,6 +91,7 @@ fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPla
     let run = hosts.context.system.random_below(1 << 32) as u32;
     let plan = plan::plan(&request, &hosts.survey, run)?;
     work::probe_addresses(hosts, &plan)?;
+    rehearsal::rehearse_plan(hosts, &plan)?;
     Ok(plan)
 }
 

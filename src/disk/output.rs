@@ -3,6 +3,7 @@
 use super::steps::COPIES_FOLDER;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::disk::alike::remarks;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
 use crate::core::disk::listing::{LeftVolume, left_volumes};
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
@@ -10,6 +11,7 @@ use crate::core::disk::relocate::disks_left_to_move;
 use crate::core::disk::survey::Survey;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{join, unique};
+use crate::core::size::Size;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -29,7 +31,13 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             ));
         }
         print_volumes(context, planned);
+        for remark in remarks(job, survey) {
+            context.out(msg!("  {}", remark));
+        }
         print_files(context, planned);
+        if let DiskWork::Grow(size) = job.work {
+            print_risks_of_growing(context, job, size, survey);
+        }
         if matches!(job.work, DiskWork::Move(_))
             && job.staying_sites().filter(|it| it.has_disks()).count() == 1
         {
@@ -52,6 +60,35 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             .console
             .print_with_advice(To::Err, &what, &why.advice, ADVICE_INDENT);
     }
+}
+
+fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, survey: &Survey) {
+    let resource = &job.resource;
+    if !survey.is_in_use(job) {
+        context.out(msg!("  No domU uses {}.", resource));
+        let mut others = survey.disks_of_namesake(resource);
+        others.retain(|name| *name != resource);
+        if !others.is_empty() {
+            let others = msg!("The domU of that name has these: {}", join(others, ", "));
+            context.out(msg!("  {}", others));
+        }
+    }
+    if size_of_first_volume(job, survey) < Some(size) {
+        context.out(msg!(
+            "  Until the resync has ended, {} has only one good copy, and the standby cannot take over.",
+            resource
+        ));
+    }
+    if survey.owes_verify(job) || survey.has_unwatched_growing(job) {
+        context.out(msg!(
+            "  A host may have attached {} while it grew, so the replicas are compared too.",
+            resource
+        ));
+    }
+}
+
+fn size_of_first_volume(job: &DiskJob, survey: &Survey) -> Option<Size> {
+    survey.device_size(&job.sites, job.sites.first()?.volumes.first()?.number)
 }
 
 fn headline(job: &DiskJob, survey: &Survey) -> Message {
@@ -144,7 +181,7 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
         return context.out(msg!(
             "{} now has {}. In the guest, grow the partition and the file system.",
             resource,
-            size
+            size_of_first_volume(job, survey).unwrap_or(size)
         ));
     }
     let mut good = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
@@ -155,15 +192,27 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
         join(good.iter().map(|it| &it.host), ", ")
     ));
     if let DiskWork::Add(_) = job.work {
-        context.out(msg!(
-            "Put this into the domU's config, in /etc/xen/drbd-auto/ at its home:"
-        ));
-        context
-            .console
-            .say(To::Out, &format!("  disk = [ \"drbd:{resource},xvda,w\" ]"));
-        let commands = format!("xen-migrate start DOMU && {}", OwnCommand::InitWrite);
-        context.out(Advice::Then(commands).to_message());
+        print_how_to_use(context, job);
     }
+}
+
+/// The first host of a new disk is taken for the home of its domU.
+fn print_how_to_use(context: Context<'_>, job: &DiskJob) {
+    let (resource, home) = (&job.resource, &job.sites[0].host);
+    let say = |line: String| context.console.say(To::Out, &line);
+    context.out(msg!(
+        "For a new domU, put this into its config, in /etc/xen/drbd-auto/ on {}:",
+        home
+    ));
+    say(format!("  disk = [ \"drbd:{resource},xvda,w\" ]"));
+    let start = format!("xen-migrate start DOMU && {}", OwnCommand::InitWrite);
+    context.out(msg!("  {}", Advice::Then(start).on(home).to_message()));
+    context.out(msg!(
+        "For a further disk, add this to the list in the config at the domU's home, with a device name that is free:"
+    ));
+    say(format!("  \"drbd:{resource},xvdb,w\""));
+    let restart = "xen-migrate restart DOMU".to_string();
+    context.out(msg!("  {}", Advice::Then(restart).to_message()));
 }
 
 /// Prints what the operator still has to do.

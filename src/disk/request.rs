@@ -3,7 +3,7 @@
 use super::hosts::DiskHosts;
 use super::refused;
 use super::serve::{DiskAnswer, DiskOrder};
-use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb};
+use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, NewSize};
 use crate::core::disk::add::copied_image;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
@@ -13,7 +13,7 @@ use crate::core::names::{HostName, has_host, join};
 use crate::core::similar::did_you_mean;
 use crate::core::size::{MIB, Size};
 use crate::msg;
-use crate::system::quoted;
+use crate::system::{System, quoted};
 
 pub(super) fn consent(verb: &DiskVerb) -> DiskConsent {
     match verb {
@@ -71,7 +71,10 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
             );
             words
         }
-        DiskVerb::Grow { name, size, .. } => format!("grow {name} --size {}", size.exactly()),
+        DiskVerb::Grow { name, size, .. } => match size {
+            NewSize::Whole(size) => format!("grow {name} --size {}", size.exactly()),
+            NewSize::More(size) => format!("grow {name} --size +{}", size.exactly()),
+        },
         DiskVerb::Move {
             which, from, to, ..
         } => format!("move {} --from {from} --to {to}", word_of(which)),
@@ -102,7 +105,10 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
     check_named_hosts(verb, hosts)?;
     let (resource, wish) = match verb.clone() {
         DiskVerb::Add(add) => (Some(add.name.clone()), wish_to_add(&add, hosts)?),
-        DiskVerb::Grow { name, size, .. } => (Some(name), DiskWish::Grow(size)),
+        DiskVerb::Grow { name, size, .. } => match size {
+            NewSize::Whole(size) => (Some(name), DiskWish::Grow(size)),
+            NewSize::More(size) => (Some(name), DiskWish::GrowBy(size)),
+        },
         DiskVerb::Move {
             which, from, to, ..
         } => (which.0, DiskWish::Move { from, to }),
@@ -142,12 +148,18 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
     let mut disk = AddedDisk {
         size: add.size.unwrap_or(Size(MIB)),
         image: None,
+        secret: Some(new_secret(hosts.context.system)),
     };
     if let Some(path) = &add.image {
-        let size = match begun.and_then(|job| copied_image(job, &hosts.survey)) {
-            Some(image) if image.path == *path => image.size,
-            _ => image_size(path, &on[0], hosts)?,
+        let copied = begun.and_then(|job| copied_image(job, &hosts.survey));
+        let image = match copied.filter(|image| image.path == *path) {
+            Some(copied) => {
+                check_copy_is_current(copied, &on[0], hosts)?;
+                copied.clone()
+            }
+            None => examine_image(path, &on[0], hosts)?,
         };
+        let size = image.size;
         if add.size.is_some_and(|wanted| wanted < size) {
             return Err(refused(msg!(
                 "{} needs a --size of at least {}.",
@@ -156,19 +168,37 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
             )));
         }
         disk.size = disk.size.max(size);
-        disk.image = Some(DiskImage {
-            path: path.clone(),
-            size,
-        });
+        disk.image = Some(image);
     }
     Ok(DiskWish::Add { hosts: on, disk })
 }
 
-fn image_size(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandResult<Size> {
+fn new_secret(system: &dyn System) -> String {
+    let [high, low] = [(); 2].map(|()| system.random_below(u64::MAX));
+    format!("{high:016x}{low:016x}")
+}
+
+/// An image that is gone is no longer needed. Another one in its place is what the operator means.
+fn check_copy_is_current(
+    copied: &DiskImage,
+    host: &HostName,
+    hosts: &DiskHosts<'_>,
+) -> CommandResult<()> {
+    if examine_image(&copied.path, host, hosts).is_ok_and(|it| !it.is_same_as(copied)) {
+        return Err(refused(msg!(
+            "{} has changed since it was copied. Choose another name for the new data, or move the image away to finish with the old.",
+            copied.path
+        )));
+    }
+    Ok(())
+}
+
+fn examine_image(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandResult<DiskImage> {
     let answer = hosts.order(host, &DiskOrder::ExamineImage(path.to_string()));
     let DiskAnswer::Image {
         size,
         resolved_path,
+        version,
     } = answer.map_err(refused)?
     else {
         return Err(refused(DiskAnswer::unexpected()));
@@ -181,5 +211,9 @@ fn image_size(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandResu
             return Err(refused(msg!("A domU on {} is using {}.", user.host, path)));
         }
     }
-    Ok(size)
+    Ok(DiskImage {
+        path: path.to_string(),
+        size,
+        version,
+    })
 }

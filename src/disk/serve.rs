@@ -1,7 +1,7 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
-use super::{image, inspect, steps};
+use super::{fill, image, inspect, rehearsal, resync_rate, steps, verify};
 use crate::core::disk::checks::check_no_job_clashes;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
@@ -12,7 +12,7 @@ use crate::core::stored_note::StoredMessage;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::disk_jobs;
+use crate::host::store::{disk_jobs, growing_disks};
 use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
 use crate::{msg, standby};
@@ -39,6 +39,8 @@ pub(super) enum DiskOrder {
         own: IpAddr,
         others: Vec<SocketAddr>,
     },
+    /// Have LVM and `drbdadm` judge these steps, and change nothing.
+    Rehearse(Box<DiskJob>, Vec<DiskStep>),
     Save(Vec<DiskJob>),
     /// Take back a `Save`, before anything was done.
     Forget(Vec<DiskJob>),
@@ -51,6 +53,19 @@ pub(super) enum DiskOrder {
     },
 }
 
+impl DiskOrder {
+    /// Whether it does no harm to give it again after its answer was lost.
+    pub(super) fn can_be_repeated(&self) -> bool {
+        match self {
+            DiskOrder::Inspect { .. } | DiskOrder::SendLists => true,
+            DiskOrder::Steps(_, steps) => {
+                steps.iter().all(|it| matches!(it, DiskStep::Fill { .. }))
+            }
+            _ => false,
+        }
+    }
+}
+
 impl RootStep for DiskOrder {
     const ARGUMENTS: &str = "disk --step";
 }
@@ -60,7 +75,12 @@ impl RootStep for DiskOrder {
 pub(super) enum DiskAnswer {
     Done,
     Host(Box<HostDisks>),
-    Image { size: Size, resolved_path: String },
+    Image {
+        size: Size,
+        resolved_path: String,
+        #[serde(default)]
+        version: Option<String>,
+    },
     Failed(StoredMessage),
 }
 
@@ -92,16 +112,23 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             )?)));
         }
         DiskOrder::ExamineImage(path) => {
+            let image = image::examine(system, path)?;
             return Ok(DiskAnswer::Image {
-                size: image::usable_size(system, path)?,
+                size: image.size,
+                version: image.version,
                 resolved_path: system.resolve(Path::new(path)).unwrap_or(path.clone()),
             });
         }
         DiskOrder::Probe { own, others } => probe(system, *own, others)?,
+        DiskOrder::Rehearse(job, steps) => {
+            for step in steps {
+                rehearsal::rehearse(system, job, step)?;
+            }
+        }
         DiskOrder::Save(jobs) => save(system, jobs)?,
         DiskOrder::Forget(jobs) => {
             for job in jobs.iter().filter(|job| is_saved(system, job)) {
-                disk_jobs::remove(system, &job.name())?;
+                end_job(system, job)?;
             }
         }
         DiskOrder::Steps(job, steps) => {
@@ -125,8 +152,10 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
     Ok(DiskAnswer::Done)
 }
 
+/// An older release passes a job on without the keys that it does not know.
 fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
-    disk_jobs::read(system, &job.name()).as_ref() == Some(job)
+    let saved = disk_jobs::read::<DiskJob>(system, &job.name());
+    saved.is_some_and(|saved| (saved.id, saved.run) == (job.id, job.run))
 }
 
 fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
@@ -134,6 +163,10 @@ fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
     for job in jobs {
         check_no_job_clashes(job, &us, &others).map_err(|why| why.to_message())?;
+        let is_unwatched = |it: &DiskJob| it.name() == job.name() && !it.is_watched;
+        if verify::is_owed(system, job) || (job.is_watched && others.iter().any(is_unwatched)) {
+            verify::watch(system, job, true)?;
+        }
         disk_jobs::save(system, &job.name(), job)?;
     }
     Ok(())
@@ -145,6 +178,9 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
     match (&job.work, own_site) {
         (DiskWork::Grow(_), Some(site)) if site.has_disks() => {
             steps::perform(system, job, &DiskStep::NoteMetadata)?;
+            if !verify::is_owed(system, job) {
+                growing_disks::remove(system, &job.resource)?;
+            }
         }
         (DiskWork::Move(_), Some(_)) => {
             steps::remember_old_hosts(system, job, !has_old_host_left)?;
@@ -153,6 +189,15 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
         }
         _ => {}
     }
+    end_job(system, job)
+}
+
+fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
+    // This fails if the disk is detached, and then the options are gone anyway.
+    if let Err(why) = resync_rate::restore(system, job) {
+        system.log(&format!("disk {}: {}", job.resource, why.english()));
+    }
+    fill::forget(system, job)?;
     disk_jobs::remove(system, &job.name())
 }
 

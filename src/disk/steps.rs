@@ -2,11 +2,12 @@
 //! step that could lose data looks again.
 
 use super::inspect::{busy_domus, device_size, metadata_format, read_drbd, was_never_written};
-use super::lvm;
+use super::{fill, lvm, resync_rate, verify};
 use crate::core::disk::edit::{FileChange, FileText};
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::survey::busy_domu;
-use crate::core::disk::volume::{LEFT_BEHIND_TAG, VolumeName, tag_of_job};
+use crate::core::disk::volume::{LEFT_BEHIND_TAG, VolumeName};
+use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
 use crate::core::former_replica::{FormerReplica, last_move_number};
 use crate::core::message::Message;
@@ -15,7 +16,7 @@ use crate::core::size::Size;
 use crate::drbd::{self, DrbdFailureKind};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
-use crate::host::store::former_replicas;
+use crate::host::store::{former_replicas, growing_disks};
 use crate::msg;
 use crate::peer::printable;
 use crate::system::{Call, Output, System, shortened};
@@ -33,26 +34,19 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
     let minor = own_volume.map_or(String::new(), |it| it.minor.to_string());
     let here = JobOnHost { system, job, us };
     match step {
-        DiskStep::CreateVolume(name, size) => {
-            let (new, size, tag) = (
-                name.temporary(job.id),
-                format!("{}b", size.0),
-                tag_of_job(job.id),
-            );
-            // `--yes` wipes the signatures that an earlier volume has left in this space.
-            here.run(
-                "lvcreate",
-                &[
-                    "--yes", "--addtag", &tag, "-L", &size, "-n", &new.name, &new.group,
-                ],
-            )
+        DiskStep::CreateVolume(..) => {
+            fill::forget(system, job)?;
+            here.take_space(step)
         }
         DiskStep::Fill {
             volume,
             image,
             offset,
             length,
-        } => here.fill(volume, image.as_deref(), *offset, *length),
+        } => {
+            here.fill(volume, image.as_deref(), *offset, *length)?;
+            fill::note_done(system, job, step)
+        }
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
         DiskStep::WriteConf(change) => {
@@ -77,14 +71,27 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             here.check_all_disks_are_new()?;
             here.as_primary(&["primary", "--force", job.resource.as_str()], || Ok(()))
         }
-        DiskStep::NoteMetadata => here.run("drbdsetup", &["check-resize", &minor]),
-        DiskStep::ExtendVolume(name, size) => here.run(
-            "lvextend",
-            &["-L", &format!("{}b", size.0), &name.to_string()],
-        ),
-        DiskStep::FindMetadata => here.run("drbdadm", &["check-resize", job.resource.as_str()]),
+        DiskStep::NoteMetadata => {
+            // The new note is no sign of an attach, and must not hide one.
+            let is_owed = verify::is_owed(system, job);
+            if is_owed {
+                verify::watch(system, job, true)?;
+            }
+            here.run("drbdsetup", &["check-resize", &minor])?;
+            verify::watch_again(system, job, is_owed)
+        }
+        DiskStep::ExtendVolume(..) => {
+            verify::watch(system, job, verify::is_owed(system, job))?;
+            here.take_space(step)
+        }
+        DiskStep::FindMetadata => {
+            verify::watch(system, job, true)?;
+            here.run("drbdadm", &["check-resize", job.resource.as_str()])
+        }
         DiskStep::Resize => here.resize(&minor),
         DiskStep::Verify => here.run("drbdadm", &["verify", job.resource.as_str()]),
+        DiskStep::NoteVerified => verify::watch_again(system, job, false),
+        DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),
     }
 }
@@ -135,14 +142,14 @@ struct JobOnHost<'a> {
 
 impl JobOnHost<'_> {
     fn run(&self, program: &str, words: &[&str]) -> Result<(), Message> {
-        let call = Call::new(program, words.iter().copied())
-            .with_time_limit(TIME_LIMIT)
-            .marked_as_change();
-        if program != "dd" {
-            self.system
-                .log(&format!("disk {}: {call}", self.job.resource));
-        }
-        output_of(&call, self.system.run(&call)?).map(drop)
+        change(self.system, self.job, program, words)
+    }
+
+    fn take_space(&self, step: &DiskStep) -> Result<(), Message> {
+        let Some((program, words)) = lvm::command_for(self.job, step) else {
+            return Ok(());
+        };
+        self.run(program, &Vec::from_iter(words.iter().map(String::as_str)))
     }
 
     fn replica(&self) -> Result<Replica, Message> {
@@ -179,6 +186,7 @@ impl JobOnHost<'_> {
 
     /// `drbdadm create-md` would need the volume in drbd.conf, where a boot could find it unfinished.
     fn complete_volume(&self, volume: &VolumeName, minor: u32) -> Result<(), Message> {
+        fill::check_image_is_unchanged(self.system, self.job, &self.us)?;
         let new = volume.temporary(self.job.id);
         let version = drbd::major_version(self.system)?;
         let (minor, path, peers) = (
@@ -200,7 +208,9 @@ impl JobOnHost<'_> {
             words.push(&peers);
         }
         self.run("drbdmeta", &words)?;
-        self.run("lvrename", &[&volume.group, &new.name, &volume.name])
+        self.run("lvrename", &[&volume.group, &new.name, &volume.name])?;
+        // A new replica gets every block.
+        growing_disks::remove(self.system, &self.job.resource)
     }
 
     fn leave_behind(&self, volume: &VolumeName) -> Result<(), Message> {
@@ -258,19 +268,7 @@ impl JobOnHost<'_> {
 
     fn check_conf(&self) -> Result<(), Message> {
         let (_, conf) = read_drbd(self.system, &self.us)?;
-        let is_as_meant = match conf
-            .resources
-            .iter()
-            .find(|it| it.name == self.job.resource)
-        {
-            Some(layout) => self.job.has_sites_of(layout),
-            None => self.job.site(&self.us).is_none(),
-        };
-        if is_as_meant {
-            Ok(())
-        } else {
-            Err(msg!("drbdadm does not read it as it was meant"))
-        }
+        check_is_as_meant(self.job, &self.us, &conf)
     }
 
     /// The file goes first. From then on nothing can start here, whatever interrupts the step.
@@ -296,7 +294,8 @@ impl JobOnHost<'_> {
             }
             self.write_conf(change)?;
         }
-        self.run("drbdsetup", &["down", self.job.resource.as_str()])
+        self.run("drbdsetup", &["down", self.job.resource.as_str()])?;
+        growing_disks::remove(self.system, &self.job.resource)
     }
 
     fn check_all_disks_are_new(&self) -> Result<(), Message> {
@@ -315,7 +314,12 @@ impl JobOnHost<'_> {
 
     /// `drbdadm resize` would give up after five seconds. DRBD 8.4 resizes only with a Primary.
     fn resize(&self, minor: &str) -> Result<(), Message> {
-        let resize = || self.run("drbdsetup", &["resize", minor]);
+        let before = device_size(self.system, minor);
+        let resize = || {
+            self.run("drbdsetup", &["resize", minor])?;
+            self.await_other_size(minor, before);
+            Ok(())
+        };
         let replica = self.replica()?;
         let has_primary = replica.role == Role::Primary || replica.peer_is_primary();
         if !replica.is_connected() {
@@ -323,23 +327,22 @@ impl JobOnHost<'_> {
         } else if has_primary || drbd::major_version(self.system)? == Some(DrbdVersion::V9) {
             resize()
         } else {
-            let before = device_size(self.system, minor);
             self.as_primary(&["primary", self.job.resource.as_str()], || {
                 resize()?;
-                self.await_other_size(minor, before);
+                // The roles choose the source of the resync only now. After an earlier demotion,
+                // each host could wait for the other's data.
+                self.system.sleep_uninterrupted(Duration::from_secs(5));
                 Ok(())
             })
         }
     }
 
-    /// The new size comes with the peer's answer, and only then do the roles choose the source of
-    /// the resync. After an earlier demotion, each host could wait for the other's data.
+    /// The new size comes only when the peer has rewritten its bitmap, which is 32 MiB for each TiB.
     fn await_other_size(&self, minor: &str, before: Option<Size>) {
         let until = self.system.clock() + TIME_LIMIT / 2;
         while device_size(self.system, minor) == before && self.system.clock() < until {
             self.system.sleep_uninterrupted(Duration::from_secs(1));
         }
-        self.system.sleep_uninterrupted(Duration::from_secs(5));
     }
 
     fn as_primary(
@@ -365,6 +368,38 @@ impl JobOnHost<'_> {
         }
         delete(self.system, &promotion_mark(&self.job.resource))
     }
+}
+
+pub(super) fn check_is_as_meant(
+    job: &DiskJob,
+    us: &HostName,
+    conf: &ConfLayout,
+) -> Result<(), Message> {
+    let is_as_meant = match conf.resources.iter().find(|it| it.name == job.resource) {
+        Some(layout) => job.has_sites_of(layout),
+        None => job.site(us).is_none(),
+    };
+    if is_as_meant {
+        Ok(())
+    } else {
+        Err(msg!("drbdadm does not read it as it was meant"))
+    }
+}
+
+/// Runs a program that changes something.
+pub(super) fn change(
+    system: &dyn System,
+    job: &DiskJob,
+    program: &str,
+    words: &[&str],
+) -> Result<(), Message> {
+    let call = Call::new(program, words.iter().copied())
+        .with_time_limit(TIME_LIMIT)
+        .marked_as_change();
+    if program != "dd" {
+        system.log(&format!("disk {}: {call}", job.resource));
+    }
+    output_of(&call, system.run(&call)?).map(drop)
 }
 
 fn has_changed(replica: &Replica) -> Message {

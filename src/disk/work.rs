@@ -4,15 +4,14 @@
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::serve::DiskOrder;
+use super::verify::OwedVerify;
 use super::{output, refused, unchanged};
 use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::next_step;
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
-use crate::core::message::Message;
 use crate::core::names::{HostName, has_host};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
@@ -24,6 +23,9 @@ const OBSTACLE_LIMIT: Duration = Duration::from_secs(90);
 const STALLED_RESYNC_LIMIT: Duration = Duration::from_secs(600);
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
+
+/// A login with a password ends after 30 idle minutes, while another host may copy for hours.
+const LONGEST_IDLE_LOGIN: Duration = Duration::from_secs(600);
 
 /// How often the same steps are tried if they succeed without an effect.
 const MAX_ATTEMPTS: usize = 3;
@@ -147,10 +149,16 @@ fn begin_history<'a>(context: Context<'a>, job: &DiskJob) -> Vec<HistoryRecorder
 }
 
 fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> CommandResult<()> {
+    let mut verify = OwedVerify::of(job, &hosts.survey);
     // The question may have been open for long, and so may the jobs before this one.
     hosts.refresh(&job.hosts(), job.leaving_site().is_some())?;
+    verify.await_running(hosts)?;
     let mut done: Vec<Vec<DiskTask>> = Vec::new();
     while let Some(tasks) = await_tasks(hosts, job)? {
+        // The smaller disk is compared sooner, and its standby can still take over meanwhile.
+        if tasks.iter().any(|(_, step)| *step == DiskStep::Resize) && verify.settle(hosts)? {
+            continue;
+        }
         if done.iter().filter(|earlier| **earlier == tasks).count() == MAX_ATTEMPTS {
             let (host, _) = &tasks[0];
             let what = msg!("The last step on {} has no effect on DRBD.", host);
@@ -160,8 +168,8 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         done.push(tasks);
         hosts.refresh(&job.hosts(), false)?;
     }
-    if is_resumed && matches!(job.work, DiskWork::Grow(_)) {
-        verify(hosts, job)?;
+    if !verify.settle(hosts)? && is_resumed {
+        verify.check_nothing_differs(&hosts.survey)?;
     }
 
     let has_old_host_left = job
@@ -184,44 +192,20 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
     Ok(())
 }
 
-/// If a host has booted with an extended volume, drbd-utils have moved its metadata. That shifts
-/// the bitmap, so the resync may have missed blocks.
-fn verify(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
-    let (context, resource) = (hosts.context, &job.resource);
-    let Some(site) = job.sites.iter().find(|site| site.has_disks()) else {
-        return Ok(());
-    };
-    let has_begun = hosts
-        .survey
-        .find(&site.host)
-        .is_some_and(|it| it.is_verifying(resource));
-    if !has_begun
-        && let Err(failure) = do_tasks(hosts, job, &[(site.host.clone(), DiskStep::Verify)])
+/// Without this the resync is only slower, so a failure is a warning.
+pub(super) fn raise_resync_rate(hosts: &mut DiskHosts<'_>, job: &DiskJob) {
+    let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::RaiseResyncRate);
+    if let Err(failure) = do_tasks(hosts, job, &tasks)
+        && !hosts.context.should_stop()
     {
-        context.warn(msg!(
-            "Warning: the replicas could not be compared: {}\nIf a host has rebooted meanwhile, set verify-alg in drbd.conf, and run: {}",
-            failure.text(),
-            Message::command(format!("drbdadm verify {resource}"))
-        ));
-        return Ok(());
+        let text = msg!("Warning: the resync may be slow: {}", failure.text());
+        hosts.context.warn(text);
     }
-    context.out(msg!("Comparing the replicas of {} ...", resource));
-    let replica = loop {
-        fail_if_interrupted(context)?;
-        hosts.refresh(&job.hosts(), false)?;
-        let as_failure = |why| Failure::of_note(Exit::Failed, why);
-        let host = hosts.survey.host(&site.host).map_err(as_failure)?;
-        match host.replica(resource).filter(|it| it.is_connected()) {
-            None => return Err(as_failure(host.state_as_obstacle(resource))),
-            Some(_) if host.is_verifying(resource) => context.sleep(LONGEST_PAUSE),
-            Some(replica) => break replica,
-        };
-    };
-    if replica.peers.iter().any(|peer| peer.differing_kib() > 0) {
-        let text = msg!("The replicas of {} differ.", resource);
-        return Err(failed(text).with_advice(OwnCommand::StatusOfFleet.as_see()));
-    }
-    Ok(())
+}
+
+/// The longer the work has taken, the less often the hosts are asked.
+pub(super) fn pause_since(context: Context<'_>, began: Duration) -> Duration {
+    ((context.system.clock() - began) / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
 }
 
 /// Waits until there is something to do. `None`: the job is done.
@@ -237,7 +221,11 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
             Ok(NextStep::Done) => return Ok(None),
             Ok(NextStep::Do(tasks)) => return Ok(Some(tasks)),
             Ok(NextStep::Resync { kib_left, percent }) => {
-                progress.show(percent.into(), 100);
+                progress.show(percent.into(), 100, kib_left << 10);
+                // A new disk has the options in its file.
+                if last_state.is_none() && !matches!(job.work, DiskWork::Add(_)) {
+                    raise_resync_rate(hosts, job);
+                }
                 // The command may be interrupted before the resync ends.
                 if last_state.is_none() && job.leaving_site().is_some() {
                     for site in job.staying_sites() {
@@ -259,35 +247,72 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
         if system.clock() > last_progress + limit {
             return Err(Failure::of_note(Exit::Failed, obstacle));
         }
-        context.sleep(((system.clock() - began) / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE));
+        context.sleep(pause_since(context, began));
         hosts.refresh(&job.hosts(), false)?;
     }
 }
 
-fn do_tasks(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> CommandResult<()> {
-    let bytes_of = |(_, step): &DiskTask| match step {
-        DiskStep::Fill { length, .. } => *length,
-        _ => 0,
-    };
+pub(super) fn do_tasks(
+    hosts: &mut DiskHosts<'_>,
+    job: &DiskJob,
+    tasks: &[DiskTask],
+) -> CommandResult<()> {
+    let context = hosts.context;
     let total: u64 = tasks.iter().map(bytes_of).sum();
     let mut written = 0;
-    let mut progress = DiskProgress::new(hosts.context, &job.resource, msg!("writing"));
-    // The quick steps of one host share a login.
-    for batch in tasks.chunk_by(|first, next| first.0 == next.0 && bytes_of(first) == 0) {
-        fail_if_interrupted(hosts.context)?;
+    let mut progress = DiskProgress::new(context, &job.resource, msg!("writing"));
+    let mut last_contact = context.system.clock();
+    for round in rounds(tasks) {
+        fail_if_interrupted(context)?;
         if total > 0 {
-            progress.show(written, total);
+            progress.show(written, total, total - written);
         }
-        let steps = batch.iter().map(|(_, step)| step.clone()).collect();
-        hosts
-            .order(&batch[0].0, &DiskOrder::Steps(Box::new(job.clone()), steps))
-            .map_err(failed)?;
-        written += batch.iter().map(bytes_of).sum::<u64>();
+        let mut orders = Vec::new();
+        for batch in round {
+            let steps = batch.iter().map(|(_, step)| step.clone()).collect();
+            orders.push((
+                batch[0].0.clone(),
+                DiskOrder::Steps(Box::new(job.clone()), steps),
+            ));
+            written += batch.iter().map(bytes_of).sum::<u64>();
+        }
+        hosts.order_all(&orders).map_err(failed)?;
+        if context.system.clock() > last_contact + LONGEST_IDLE_LOGIN {
+            hosts.refresh(&job.hosts(), false)?;
+            last_contact = context.system.clock();
+        }
     }
     Ok(())
 }
 
-fn fail_if_interrupted(context: Context<'_>) -> CommandResult<()> {
+fn bytes_of((_, step): &DiskTask) -> u64 {
+    match step {
+        DiskStep::Fill { length, .. } => *length,
+        _ => 0,
+    }
+}
+
+/// The quick steps of one host share a login. Hosts that all fill a volume do so side by side: a
+/// round has one batch for each. Other steps keep their order.
+fn rounds(tasks: &[DiskTask]) -> Vec<Vec<&[DiskTask]>> {
+    let by_host = Vec::from_iter(tasks.chunk_by(|first, next| first.0 == next.0));
+    let do_all_fill = by_host
+        .iter()
+        .all(|own| own.iter().any(|it| bytes_of(it) > 0));
+    let mut rounds: Vec<Vec<&[DiskTask]>> = Vec::new();
+    for own in by_host {
+        let batches = own.chunk_by(|first, _| bytes_of(first) == 0);
+        for (position, batch) in batches.enumerate() {
+            match rounds.get_mut(position) {
+                Some(round) if do_all_fill => round.push(batch),
+                _ => rounds.push(vec![batch]),
+            }
+        }
+    }
+    rounds
+}
+
+pub(super) fn fail_if_interrupted(context: Context<'_>) -> CommandResult<()> {
     if context.should_stop() {
         return Err(failed(msg!(
             "Interrupted. A resync that has begun goes on."

@@ -35,7 +35,14 @@ pub(super) fn run_beside(
 ) -> Result<Output, CallError> {
     let answer = system.run_beside(call, work);
     let at_once = 1;
-    repeat(system, std::slice::from_ref(call), vec![answer], at_once).remove(0)
+    repeat(
+        system,
+        std::slice::from_ref(call),
+        vec![answer],
+        at_once,
+        &is_turned_away,
+    )
+    .remove(0)
 }
 
 /// Asks several peers, at most `at_once` at a time. Repeating a request is safe, because one that
@@ -49,7 +56,23 @@ pub(crate) fn run_all(
         [call] => vec![system.run(call)],
         _ => system.run_all(calls, at_once),
     };
-    repeat(system, calls, answers, at_once)
+    repeat(system, calls, answers, at_once, &is_turned_away)
+}
+
+/// Runs all calls at once, and repeats those whose answers `has_failed` chooses.
+pub(crate) fn run_all_while(
+    system: &dyn System,
+    calls: &[Call],
+    has_failed: &dyn Fn(&Result<Output, CallError>) -> bool,
+) -> Vec<Result<Output, CallError>> {
+    let at_once = calls.len().max(1);
+    repeat(
+        system,
+        calls,
+        system.run_all(calls, at_once),
+        at_once,
+        has_failed,
+    )
 }
 
 /// Repeats the requests that were turned away, and replaces their answers. `answers[n]` belongs to
@@ -59,6 +82,7 @@ fn repeat(
     calls: &[Call],
     mut answers: Vec<Result<Output, CallError>>,
     at_once: usize,
+    is_turned_away: &dyn Fn(&Result<Output, CallError>) -> bool,
 ) -> Vec<Result<Output, CallError>> {
     for pause in RETRY_DELAY_SECONDS {
         let turned_away: Vec<usize> = (0..answers.len())

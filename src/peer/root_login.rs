@@ -12,6 +12,8 @@ use std::time::Duration;
 const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
     set -- $SSH_CONNECTION; sshd -T -C \"user=root,host=$1,addr=$1,laddr=$3,lport=$4\"";
 
+pub(crate) const STEP_TIME_LIMIT: Duration = Duration::from_secs(300);
+
 /// The way by which root logs in to a peer.
 pub(crate) struct RootLogin<'a> {
     system: &'a dyn System,
@@ -74,7 +76,7 @@ impl<'a> RootLogin<'a> {
         let options = ["-o", "BatchMode=yes", "-o", "ServerAliveInterval=15"];
         let mut call = self.call_with(&options, command);
         call.stdin = Input::Bytes(input);
-        call.with_time_limit(Duration::from_secs(300))
+        call.with_time_limit(STEP_TIME_LIMIT)
     }
 
     /// Logs in at the terminal, where ssh may ask for a password or about a host key. Later calls

@@ -5,9 +5,9 @@ use crate::cli::xen_migrate;
 use crate::core::message::Message;
 use crate::core::names::{HostName, unique};
 use crate::msg;
-use crate::peer::root_login::RootLogin;
+use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
 use crate::peer::ssh::SshFailure;
-use crate::system::{Call, CallError, Console, Output, System, shortened};
+use crate::system::{Call, CallError, Console, Input, Output, System, shortened};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -72,6 +72,19 @@ pub(crate) fn first_step<'a>(
 pub(crate) fn step_call<S: RootStep>(login: &RootLogin<'_>, program: &str, step: &S) -> Call {
     let input = serde_json::to_vec(step).unwrap_or_default();
     login.call_with_input(&format!("{program} {}", S::ARGUMENTS), input)
+}
+
+/// The same on this host, in a process of its own, so that it can run beside the other hosts.
+pub(crate) fn step_call_here<S: RootStep>(system: &dyn System, step: &S) -> Call {
+    let executable = system.own_executable();
+    // It may be a copy or a hard link under that name.
+    let applet = (!executable.ends_with("/xen-migrate")).then_some("xen-migrate");
+    let mut call = Call::new(
+        &executable,
+        applet.into_iter().chain(S::ARGUMENTS.split(' ')),
+    );
+    call.stdin = Input::Bytes(serde_json::to_vec(step).unwrap_or_default());
+    call.with_time_limit(STEP_TIME_LIMIT)
 }
 
 pub(crate) fn is_silence(output: &Output) -> bool {

@@ -48,6 +48,14 @@ pub(crate) fn total_bar() -> ProgressBar {
     hidden_bar(TOTAL_BAR_LENGTH, template)
 }
 
+/// The bar of work on a disk, as long as [`total_bar`]. Its message has the rate and the time left.
+pub(crate) fn disk_bar() -> ProgressBar {
+    hidden_bar(
+        TOTAL_BAR_LENGTH,
+        "{prefix:12!} [{bar:16}] {percent:>3}%  {msg}",
+    )
+}
+
 /// A bar that is not drawn yet. Its template may use two keys of our own: `{mib}` for the memory
 /// that was copied, and `{rest}` for the time that is left.
 fn hidden_bar(length: u64, template: &str) -> ProgressBar {

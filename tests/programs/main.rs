@@ -7,6 +7,7 @@ mod batch;
 mod block_drbd;
 mod boot_folder;
 mod completion;
+mod drbd_conf_edits;
 mod fence_agent;
 mod french;
 mod growth;

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2154,SC2034
 # More words for stories about `xen-migrate disk`, on three Dom0s. Each has the volume group vg0 on its two spare disks.
 
 # These Dom0s boot without udev, which LVM and DRBD meet on every other host.
@@ -9,16 +9,50 @@ volume_groups() {
 		tr '\\0' x </dev/zero | head -c 16M | tee /dev/vdb >/dev/vdc && vgcreate --yes -s 1M vg0 /dev/vdb /dev/vdc"
 }
 
-# The handlers of the cluster, with short waits. A resync is slow enough for a power failure to come in its middle.
+# The manual's section for a cluster, with short waits. It says nothing about the rate of a resync.
 common_section() {
+	local on_8='fencing resource-and-stonith;' on_9=
+	if has_drbd9; then on_9=$on_8 on_8=; fi
 	everywhere 'echo "global { usage-count no; } common {
-		net { protocol C; ping-int 2; ping-timeout 30; connect-int 3; }
-		disk { fencing resource-and-stonith; c-plan-ahead 0; resync-rate 500K; c-min-rate 0; }
+		net { protocol C; ping-int 2; ping-timeout 30; connect-int 3; '"$on_9"' }
+		disk { '"$on_8"' }
 		handlers {
 			fence-peer \"/usr/local/bin/xen-drbd fence-peer\";
 			after-resync-target \"/usr/local/bin/xen-drbd after-resync-target\";
 		}
 	}" >/etc/drbd.d/global_common.conf && sync'
+}
+
+# All that a refused command must leave as it is.
+storage_state() {
+	local host
+	for host in a b c; do
+		dom0 $host 'lvs -o vg_name,lv_name,lv_size; cat /etc/drbd.d/*; drbdsetup show; ls /var/lib/xen-migrate/disk-jobs' </dev/null 2>/dev/null
+	done
+}
+
+is_refused_unchanged() { # host command words
+	local before
+	before=$(storage_state)
+	on "$1" "$2"
+	gives 3 "$3" 'No changes made'
+	[ "$(storage_state)" = "$before" ] || fail "the refused command has changed something"
+}
+
+# Resyncs all of the disk from dom0-a, where it is read meanwhile. Leaves in $rate the KiB/s of the first 15 seconds, or of the whole if it
+# ends sooner. The reader's latency is in the log.
+resync_rate_under_a_reader() { # resource
+	# shellcheck disable=SC2016
+	on a "resource=$1; "'left() { drbdsetup events2 --now --statistics $resource | grep -oP "out-of-sync:\K\d+"; }
+		(while :; do dd if=$(drbdadm sh-dev $resource) of=/dev/null bs=64k count=256 iflag=direct; done) >/run/reads 2>&1 &
+		reader=$!
+		drbdadm invalidate-remote $resource && sleep 1 && first=$(left) && begin=$SECONDS
+		while sleep 1; [ $((SECONDS - begin)) -lt 15 ] && [ $(left) -gt 0 ]; do :; done
+		echo "rate $(((first - $(left)) / (SECONDS - begin)))"
+		kill $reader
+		echo "256 reads of 64 KiB:"; grep copied /run/reads | tail -3'
+	gives 0 rate
+	rate=$(sed -n 's/^rate //p' <<<"$out")
 }
 
 # A Dom0 loses its power as soon as the condition holds there, while the command runs on another. Leaves the command's $rc.

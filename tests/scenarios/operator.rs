@@ -49,7 +49,8 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
         _ => {
             let mut ran = lab.run(host, words);
             // A person has agreed to the failover that gave this advice, and agrees again.
-            if words.contains(&"--fleet") && ran.err.contains("Without a terminal, add: --yes") {
+            let asks = words.contains(&"--fleet") || words.contains(&"disk");
+            if asks && ran.err.contains("Without a terminal, add: --yes") {
                 ran = lab.run(host, &[words, &["--yes"]].concat());
             }
             return ran.err + &ran.out;

@@ -6,6 +6,7 @@ use super::job::{AddedDisk, DiskImage, DiskJob, DiskStep, DiskWork, NextStep};
 use super::new_replica::{
     await_resync, conf_has_changed, connect_tasks, demotions, has_final_conf, volume_tasks,
 };
+use super::resync::undecided_options;
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
 use crate::core::advice::Note;
@@ -107,7 +108,8 @@ pub(super) fn conf_changes(
     for site in &job.sites {
         let host = survey.host(&site.host)?;
         if host.any_layout(&job.resource).is_none() {
-            let change = host.change_to_define(&job.resource, &definition(job, host))?;
+            let text = definition(job, host, authentication(job, survey));
+            let change = host.change_to_define(&job.resource, &text)?;
             changes.push((site.host.clone(), change));
         } else if !has_final_conf(job, host) {
             return Err(conf_has_changed(job, host));
@@ -116,12 +118,53 @@ pub(super) fn conf_changes(
     Ok(changes)
 }
 
-fn definition(job: &DiskJob, host: &HostDisks) -> String {
+/// The section, name and value of an option.
+type ConfOption = (&'static str, &'static str, String);
+
+/// The options by which the peers authenticate each other, if other resources of these hosts do
+/// that, and `common` does not see to it.
+fn authentication(job: &DiskJob, survey: &Survey) -> Vec<ConfOption> {
+    const ALGORITHM: &str = "cram-hmac-alg";
+    const SECRET: &str = "shared-secret";
+    let hosts = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
+    let options = |algorithm: Option<String>, secret: Option<String>| {
+        let algorithm = algorithm.map(|it| ("net", ALGORITHM, format!("\"{it}\"")));
+        let secret = secret.map(|it| ("net", SECRET, format!("\"{it}\"")));
+        Vec::from_iter(algorithm.into_iter().chain(secret))
+    };
+    // An interrupted run has decided it.
+    if let Some(host) = hosts
+        .iter()
+        .find(|it| it.any_layout(&job.resource).is_some())
+    {
+        let option = |name| host.option_of(&job.resource, name);
+        return options(option(ALGORITHM), option(SECRET));
+    }
+    let DiskWork::Add(disk) = &job.work else {
+        return Vec::new();
+    };
+    for host in hosts {
+        let is_common = |name| host.conf.common.contains_key(name);
+        for other in host.own_layouts() {
+            let algorithm = host.option_of(&other.name, ALGORITHM);
+            let has_secret = host.option_of(&other.name, SECRET).is_some();
+            if (algorithm.is_some() || is_common(ALGORITHM)) && (has_secret || is_common(SECRET)) {
+                return options(
+                    algorithm.filter(|_| !is_common(ALGORITHM)),
+                    disk.secret.clone().filter(|_| !is_common(SECRET)),
+                );
+            }
+        }
+    }
+    Vec::new()
+}
+
+fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<ConfOption>) -> String {
     let is_drbd9 = host.version == Some(DrbdVersion::V9);
     let mut text = format!("resource \"{}\" {{\n", job.resource);
     text += &format!("    device {};\n", job.sites[0].volumes[0].device);
     text += "    meta-disk internal;\n";
-    let options = options(host);
+    let options = [options(host), authentication].concat();
     for section in ["startup", "disk", "net", "handlers"] {
         let own = options.iter().filter(|(place, ..)| *place == section);
         text += &section_text(
@@ -159,9 +202,9 @@ fn section_text(head: &str, lines: Vec<String>) -> String {
     )
 }
 
-/// The section, name and value of each option that `check` or the cluster would miss. What `common`
+/// The options that `check`, the cluster or a resync would miss. What `common`
 /// provides is left out, so that the operator can still change it in one place.
-fn options(host: &HostDisks) -> Vec<(&'static str, &'static str, String)> {
+fn options(host: &HostDisks) -> Vec<ConfOption> {
     let common = |name: &str| host.conf.common.get(name).map(String::as_str);
     let fencing_section = match host.version {
         Some(DrbdVersion::V9) => "net",
@@ -173,6 +216,9 @@ fn options(host: &HostDisks) -> Vec<(&'static str, &'static str, String)> {
     }
     if common("verify-alg").is_none() {
         options.push(("net", "verify-alg", "crc32c".to_string()));
+    }
+    for option in undecided_options(|name| common(name).is_some()) {
+        options.push(("disk", option.name, option.ours.to_string()));
     }
     if common("allow-two-primaries").is_some() {
         options.push(("net", "allow-two-primaries", "no".to_string()));

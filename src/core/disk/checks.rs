@@ -1,15 +1,13 @@
 //! What every new job must pass, whatever its work.
 
-use super::job::{DiskJob, DiskStep, DiskTask};
+use super::job::DiskJob;
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::terms::ALGORITHMS;
 use crate::core::names::HostName;
-use crate::core::size::Size;
 use crate::msg;
-use std::collections::BTreeMap;
 
 /// Checks that an existing disk is of the kind that this verb knows.
 pub(super) fn check_layout(layout: &ResourceLayout, survey: &Survey) -> Result<(), Note> {
@@ -184,36 +182,6 @@ fn check_are_alike(new: &HostDisks, other: &HostDisks) -> Result<(), Note> {
                 new.host,
                 other.host,
                 option
-            )
-            .into());
-        }
-    }
-    Ok(())
-}
-
-/// Checks that the volume groups have room for all these steps.
-pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Note> {
-    let mut needed: BTreeMap<(&HostName, &str), u64> = BTreeMap::new();
-    for (host, step) in tasks {
-        let (name, more) = match step {
-            DiskStep::CreateVolume(name, size) => (name, size.0),
-            DiskStep::ExtendVolume(name, size) => match survey.host(host)?.volume(name) {
-                Some(volume) if !volume.is_thin => (name, size.0 - volume.size.0),
-                _ => continue,
-            },
-            _ => continue,
-        };
-        *needed.entry((host, &name.group)).or_default() += more;
-    }
-    for ((host, group), bytes) in needed {
-        let free = survey.host(host)?.group(group)?.free;
-        if free.0 < bytes {
-            return Err(msg!(
-                "The volume group {} on {} has {} free, which is {} too little.",
-                group,
-                host,
-                free,
-                Size(bytes - free.0)
             )
             .into());
         }

@@ -1,6 +1,7 @@
 //! Chooses the volume group, the address, the minor and the port of a new replica. It follows the
 //! resources that exist, and asks for an option where those leave a doubt.
 
+use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, UsedByDrbd};
 use super::volume::VolumeName;
 use crate::core::advice::Note;
@@ -41,15 +42,47 @@ impl Choices {
         with_group.chain(self.addresses.iter().map(|(host, _)| host))
     }
 
+    fn typed_group(&self, host: &HostName) -> Option<&String> {
+        let mut typed = Vec::from_iter(&self.groups);
+        typed.retain(|(only, _)| only.as_ref().is_none_or(|it| it.same_host(host)));
+        let (_, group) = typed.into_iter().max_by_key(|(only, _)| only.is_some())?;
+        Some(group)
+    }
+
+    fn typed_address(&self, host: &HostName) -> Option<IpAddr> {
+        let (_, address) = self.addresses.iter().rfind(|(it, _)| it.same_host(host))?;
+        Some(*address)
+    }
+
+    /// What an unfinished job has in place of one of these choices, as an option.
+    pub(super) fn other_choice_of(&self, job: &DiskJob) -> Option<String> {
+        for site in &job.sites {
+            let (host, address) = (&site.host, site.address.ip());
+            if self.typed_address(host).is_some_and(|it| it != address) {
+                return Some(format!("--address {host}={address}"));
+            }
+            let typed = self.typed_group(host).filter(|_| job.is_new(site));
+            for volume in site
+                .volumes
+                .iter()
+                .filter_map(|it| VolumeName::of_path(&it.disk))
+            {
+                if typed.is_some_and(|it| *it != volume.group) {
+                    return Some(format!("--vg {host}={}", volume.group));
+                }
+            }
+        }
+        None
+    }
+
     /// `former`: the group of the volume that the new one replaces.
     pub(super) fn group(&self, host: &HostDisks, former: Option<&str>) -> Result<String, Note> {
-        let mut typed = Vec::from_iter(&self.groups);
-        typed.retain(|(only, _)| only.as_ref().is_none_or(|it| it.same_host(&host.host)));
-        if let Some((_, group)) = typed.into_iter().max_by_key(|(only, _)| only.is_some()) {
-            return Ok(group.clone());
+        if let Some(typed) = self.typed_group(&host.host) {
+            return Ok(typed.clone());
         }
 
-        let mut groups = Vec::from_iter(host.groups.iter().map(|group| group.name.as_str()));
+        let usable = host.groups.iter().filter(|group| !group.is_on_drbd);
+        let mut groups = Vec::from_iter(usable.map(|group| group.name.as_str()));
         let volumes = host
             .configured
             .iter()
@@ -61,7 +94,8 @@ impl Choices {
         prefer(&mut groups, |group| former == Some(*group));
         match groups[..] {
             [only] => Ok(only.to_string()),
-            [] => Err(msg!("{} has no volume group.", host.host).into()),
+            [] if host.groups.is_empty() => Err(msg!("{} has no volume group.", host.host).into()),
+            [] => Err(msg!("All volume groups of {} lie on DRBD.", host.host).into()),
             _ => {
                 let option = Message::command(format!("--vg {}=GROUP", host.host));
                 Err(msg!(
@@ -83,8 +117,8 @@ impl Choices {
         peers: &[HostName],
         present: Option<IpAddr>,
     ) -> Result<IpAddr, Note> {
-        if let Some((_, typed)) = self.addresses.iter().rfind(|(it, _)| it.same_host(host)) {
-            return Ok(*typed);
+        if let Some(typed) = self.typed_address(host) {
+            return Ok(typed);
         }
         let mut layouts = Vec::from_iter(survey.hosts.iter().flat_map(|it| &it.conf.resources));
         layouts.retain(|layout| layout.has_host(host));

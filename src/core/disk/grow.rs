@@ -9,7 +9,7 @@ use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::new_replica::{await_resync, check_adjust, demotions};
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use super::volume::LvmVolume;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::size::{MIB, Size};
@@ -47,7 +47,56 @@ pub(super) fn is_needed(
     Ok(present < size)
 }
 
-pub(super) fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+/// The size for `--size +MORE`.
+pub(super) fn size_with(
+    layout: &ResourceLayout,
+    more: Size,
+    survey: &Survey,
+) -> Result<Size, Note> {
+    let first = layout.sites[0].volumes.first();
+    match first.and_then(|it| survey.device_size(&layout.sites, it.number)) {
+        Some(present) => Ok(Size(present.0 / MIB * MIB + more.0)),
+        None => Err(msg!("{} is down, so its size is not known.", layout.name).into()),
+    }
+}
+
+pub(super) fn check_new_job(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
+    // After a crash in an earlier growing, only this command finds the metadata again.
+    if !survey.owes_verify(job) {
+        check_can_begin(job, survey)?;
+    }
+    check_gets_no_more(job, size, survey)
+}
+
+/// DRBD takes all of its smallest volume, and never gives it back.
+fn check_gets_no_more(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
+    let mut smallest = Size(u64::MAX);
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let growing = GrowingVolume::find(site, survey)?;
+        // Volumes that were extended by hand are rounded generously.
+        if growing.volume.size <= growing.size_for(Size(size.0 + size.0 / 10))? {
+            return Ok(());
+        }
+        smallest = smallest.min(growing.volume.size);
+    }
+    let what = msg!(
+        "The volumes of {} have {} already, and DRBD would take all of that.",
+        job.resource,
+        smallest
+    );
+    let earlier = survey.jobs().into_iter().find(|it| it.name() == job.name());
+    let whole = Size(smallest.0 / 100 * 98 / MIB * MIB).exactly();
+    let command = match earlier {
+        Some(earlier) => earlier.command.clone(),
+        None => format!("xen-migrate disk grow {} --size {whole}", job.resource),
+    };
+    Err(Note::new(
+        what,
+        [Advice::If(msg!("that is right"), command)],
+    ))
+}
+
+fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
     for site in job.sites.iter().filter(|site| site.has_disks()) {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(&job.resource)?;
@@ -108,6 +157,15 @@ pub(super) fn extend_tasks(
         if volume.size >= wanted {
             continue;
         }
+        if volume.has_snapshot {
+            let what = msg!(
+                "{} on {} has a snapshot, so LVM cannot extend it. Try again after the backup.",
+                volume.name,
+                site.host
+            );
+            let see = Advice::See(format!("lvs {}", volume.name.group));
+            return Err(Note::new(what, [see.on(&site.host)]));
+        }
         // A larger volume may have been extended by hand, or by a job that was given up.
         let device = survey.device_size([site], site.volumes[0].number);
         if volume.size
@@ -132,7 +190,8 @@ fn attach_tasks(job: &DiskJob, size: Size, survey: &Survey) -> Result<Vec<DiskTa
     let mut tasks = Vec::new();
     for site in job.sites.iter().filter(|site| site.has_disks()) {
         let GrowingVolume { host, volume } = GrowingVolume::find(site, survey)?;
-        if volume.size > size && !host.has_all_disks_attached(&job.resource) {
+        let is_extended = volume.size > size || host.owed_verifies.contains(&job.resource);
+        if is_extended && !host.has_all_disks_attached(&job.resource) {
             check_adjust(job, host)?;
             tasks.push((site.host.clone(), DiskStep::FindMetadata));
             tasks.push((site.host.clone(), DiskStep::Adjust));

@@ -23,6 +23,10 @@ pub(crate) struct DiskJob {
     /// From the moves before this job.
     pub former_replicas: Vec<FormerReplica>,
     pub work: DiskWork,
+    /// The hosts note by themselves whether a growing needs a verify. 0.6.0 does not, and drops
+    /// this key.
+    #[serde(default)]
+    pub is_watched: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,12 +43,27 @@ pub(crate) struct AddedDisk {
     pub size: Size,
     /// It is on the first host.
     pub image: Option<DiskImage>,
+    /// It is used if the other resources have a `shared-secret`.
+    #[serde(default)]
+    pub secret: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskImage {
     pub path: String,
     pub size: Size,
+    /// The time of a file's last change, or the uuid of a volume. 0.6.0 has none.
+    #[serde(default)]
+    pub version: Option<String>,
+}
+
+impl DiskImage {
+    pub(crate) fn is_same_as(&self, other: &DiskImage) -> bool {
+        let versions = self.version.as_ref().zip(other.version.as_ref());
+        self.path == other.path
+            && self.size == other.size
+            && versions.is_none_or(|(own, theirs)| own == theirs)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +124,10 @@ pub(crate) enum DiskStep {
     FindMetadata,
     Resize,
     Verify,
+    /// The replicas have been compared, so that is no longer owed.
+    NoteVerified,
+    /// Keep the resync from crawling, until the job ends.
+    RaiseResyncRate,
     /// End a promotion that an interrupted step has left.
     Demote,
 }

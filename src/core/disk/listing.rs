@@ -2,6 +2,7 @@
 
 use super::job::NextStep;
 use super::new_replica::resync_of;
+use super::resync::Pace;
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
 use crate::core::drbd::Disk;
@@ -32,6 +33,10 @@ pub(crate) struct ListedDisk {
     pub bytes: Option<Size>,
     pub replicas: Vec<ListedReplica>,
     pub resync_percent: Option<u8>,
+    #[serde(skip)]
+    pub resync_kib_left: Option<u64>,
+    /// It takes a second look to know this.
+    pub resync_pace: Option<Pace>,
 }
 
 #[derive(Debug, Serialize)]
@@ -112,12 +117,15 @@ fn listed_disk(layout: &ResourceLayout, survey: &Survey) -> ListedDisk {
         bytes: layout.sites.first().and_then(size_of).map(Size),
         replicas: Vec::new(),
         resync_percent: None,
+        resync_kib_left: None,
+        resync_pace: None,
     };
     for site in layout.sites_with_disks() {
         let replica = survey
             .find(&site.host)
             .and_then(|host| host.replica(&layout.name));
-        if let Some(NextStep::Resync { percent, .. }) = replica.and_then(resync_of) {
+        if let Some(NextStep::Resync { percent, kib_left }) = replica.and_then(resync_of) {
+            listed.resync_kib_left = Some(kib_left);
             listed.resync_percent = Some(percent);
         }
         let states = replica

@@ -8,6 +8,7 @@
 //! the job's random number. Renaming it is the one step that hands it over to DRBD.
 
 pub(crate) mod add;
+pub(crate) mod alike;
 pub(crate) mod checks;
 pub(crate) mod choose;
 pub(crate) mod conf_text;
@@ -20,6 +21,8 @@ pub(crate) mod plan;
 mod rebuild;
 pub(crate) mod relocate;
 pub(crate) mod request;
+pub(crate) mod resync;
+mod space;
 pub(crate) mod survey;
 pub(crate) mod volume;
 

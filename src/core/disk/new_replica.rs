@@ -79,11 +79,15 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
             )
             .into());
         }
-        if host.volume(&volume.temporary(job.id)).is_none() {
+        let is_created = host.volume(&volume.temporary(job.id)).is_some();
+        if !is_created {
             steps.push(DiskStep::CreateVolume(volume.clone(), size));
         }
         if let DiskWork::Add(disk) = &job.work {
-            steps.extend(fill_steps(disk, &volume, size, *site == job.sites[0]));
+            let fills = fill_steps(disk, &volume, size, *site == job.sites[0]);
+            let last = host.last_fills.get(&job.id).filter(|_| is_created);
+            let last = fills.iter().position(|step| Some(step) == last);
+            steps.extend(fills.into_iter().skip(last.map_or(0, |last| last + 1)));
         }
         steps.push(DiskStep::CompleteVolume {
             volume,

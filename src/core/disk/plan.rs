@@ -1,18 +1,20 @@
 //! Turns a request into jobs, or says why it is refused.
 
-use super::checks::{check_hosts, check_layout, check_space, unfinished};
+use super::alike::check_groups;
+use super::checks::{check_hosts, check_layout, unfinished};
 use super::choose::prefer;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskTask, DiskWork, Relocation};
 use super::new_replica::volume_tasks;
 use super::request::{DiskRequest, DiskWish};
+use super::space::check_space;
 use super::survey::Survey;
 use super::{add, conf_changes, grow, rebuild, relocate};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::names::{HostName, ResourceName, has_host, join};
 use crate::core::similar::did_you_mean;
 use crate::core::size::Size;
 use crate::msg;
@@ -99,8 +101,14 @@ impl<'a> DiskPlanner<'a> {
     fn resume_jobs(&mut self) -> CommandResult<()> {
         for job in self.survey.jobs() {
             let mut job = job.clone();
-            if !self.request.continues(&job) {
+            if !self.request.continues(&job) || self.corrects(&job)? {
                 continue;
+            }
+            if let (DiskWork::Add(begun), DiskWish::Add { disk, .. }) =
+                (&mut job.work, &self.request.wish)
+            {
+                // 0.6.0 saves none.
+                begun.secret = disk.secret.clone();
             }
             if let DiskWork::Grow(_) = job.work {
                 // A replica may have moved since.
@@ -109,7 +117,9 @@ impl<'a> DiskPlanner<'a> {
             let others = self.all_jobs();
             relocate::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
             job.run = self.run;
+            job.is_watched = true;
             check_hosts_answer(&job, self.survey)?;
+            check_groups(&job, self.survey).map_err(refusal)?;
             // What is in the way now may pass, as after a boot. The run waits for that.
             self.plan.jobs.push(PlannedJob {
                 is_resumed: true,
@@ -124,6 +134,24 @@ impl<'a> DiskPlanner<'a> {
             .jobs
             .sort_by_key(|it| !self.survey.has_begun(&it.job));
         Ok(())
+    }
+
+    /// Whether `--vg` or `--address` differs from the job's, so that a new job takes its place. That
+    /// is refused once it has made a volume.
+    fn corrects(&self, job: &DiskJob) -> CommandResult<bool> {
+        let Some(other) = self.request.choices.other_choice_of(job) else {
+            return Ok(false);
+        };
+        if !self.survey.has_begun(job) {
+            return Ok(true);
+        }
+        let what = msg!(
+            "The work on the disk {} has begun with {}.",
+            job.resource,
+            other
+        );
+        let finish = Advice::If(msg!("that is right"), job.command.clone());
+        Err(refusal(Note::new(what, [finish])))
     }
 
     fn add_new_jobs(&mut self) -> CommandResult<()> {
@@ -225,9 +253,7 @@ impl<'a> DiskPlanner<'a> {
         if let Err(failure) = self.check_fleet_answers() {
             return failure;
         }
-        let configs = self.survey.hosts.iter().flat_map(|host| &host.configs);
-        let namesakes = configs.filter(|config| config.domu.as_str() == name.as_str());
-        let its_disks = unique(namesakes.flat_map(|config| &config.resources));
+        let its_disks = self.survey.disks_of_namesake(name);
         let names = Vec::from_iter(self.survey.disks().iter().map(|disk| &disk.name));
         let advice = if its_disks.is_empty() {
             did_you_mean(name.as_str(), &names).unwrap_or(OwnCommand::Disks.as_see())
@@ -254,6 +280,7 @@ impl<'a> DiskPlanner<'a> {
         let job = match &self.request.wish {
             DiskWish::Add { .. } => None,
             DiskWish::Grow(size) => self.job_to_grow(disk, *size)?,
+            DiskWish::GrowBy(more) => self.job_to_grow_by(disk, *more)?,
             DiskWish::Move { from, to } => self.job_to_move(disk, from, to).map_err(refusal)?,
             DiskWish::Rebuild(host) => self.job_to_rebuild(disk, host).map_err(refusal)?,
         };
@@ -278,9 +305,21 @@ impl<'a> DiskPlanner<'a> {
         }
         check_layout(disk, self.survey).map_err(refusal)?;
         check_hosts_answer(&job, self.survey)?;
-        Ok(grow::is_needed(disk, size, self.survey)
-            .map_err(refusal)?
-            .then_some(job))
+        let is_needed = grow::is_needed(disk, size, self.survey).map_err(refusal)?;
+        let is_owed = self.survey.owes_verify(&job) || self.survey.has_unwatched_growing(&job);
+        Ok((is_needed || is_owed).then_some(job))
+    }
+
+    fn job_to_grow_by(&self, disk: &ResourceLayout, more: Size) -> CommandResult<Option<DiskJob>> {
+        let job = self.new_job(&disk.name, disk.sites.clone(), DiskWork::Grow(more));
+        // It would be unclear to which size this adds.
+        if let Some(other) = self.other_jobs_on(&job).find(|it| it.name() == job.name()) {
+            return Err(refusal(unfinished(other)));
+        }
+        check_layout(disk, self.survey).map_err(refusal)?;
+        check_hosts_answer(&job, self.survey)?;
+        let size = grow::size_with(disk, more, self.survey).map_err(refusal)?;
+        self.job_to_grow(disk, size)
     }
 
     fn job_to_move(
@@ -349,6 +388,7 @@ impl<'a> DiskPlanner<'a> {
             domus: Vec::new(),
             former_replicas: Vec::new(),
             work,
+            is_watched: true,
         }
     }
 
@@ -379,9 +419,10 @@ impl<'a> DiskPlanner<'a> {
     fn checked(&self, job: DiskJob) -> Result<PlannedJob, Note> {
         let survey = self.survey;
         check_hosts(&job, survey)?;
+        check_groups(&job, survey)?;
         match &job.work {
             DiskWork::Add(_) => {}
-            DiskWork::Grow(_) => grow::check_can_begin(&job, survey)?,
+            DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
             DiskWork::Move(relocation) => relocate::check_can_leave(&job, relocation, survey)?,
             DiskWork::Rebuild(host) => rebuild::check_can_begin(&job, host, survey)?,
         }

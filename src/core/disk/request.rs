@@ -22,6 +22,7 @@ pub(crate) enum DiskWish {
         disk: AddedDisk,
     },
     Grow(Size),
+    GrowBy(Size),
     Move {
         from: HostName,
         to: HostName,
@@ -38,11 +39,17 @@ impl DiskRequest {
     pub(super) fn continues(&self, job: &DiskJob) -> bool {
         let is_same_work = match (&self.wish, &job.work) {
             (DiskWish::Add { hosts, disk }, DiskWork::Add(begun)) => {
-                disk == begun
+                let has_same_image = match (&disk.image, &begun.image) {
+                    (Some(typed), Some(begun)) => typed.is_same_as(begun),
+                    (typed, begun) => typed == begun,
+                };
+                disk.size == begun.size
+                    && has_same_image
                     && hosts.len() == job.sites.len()
                     && hosts.iter().all(|host| job.site(host).is_some())
             }
             (DiskWish::Grow(size), DiskWork::Grow(begun)) => size == begun,
+            (DiskWish::GrowBy(_), DiskWork::Grow(_)) => self.command == job.command,
             (DiskWish::Move { from, to }, DiskWork::Move(begun)) => {
                 from.same_host(&begun.from.host) && to.same_host(&begun.to)
             }

@@ -1,8 +1,9 @@
 //! What the hosts show of their disks.
 
+use super::choose::prefer;
 use super::conf_text::statements;
 use super::edit::{FileChange, FileText};
-use super::job::DiskJob;
+use super::job::{DiskJob, DiskStep};
 use super::volume::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
@@ -63,6 +64,19 @@ pub(crate) struct HostDisks {
 
     pub groups: Vec<VolumeGroup>,
     pub volumes: Vec<LvmVolume>,
+    /// The logical sector size of each disk below DRBD in bytes, by its path in drbd.conf.
+    #[serde(default)]
+    pub sector_sizes: BTreeMap<String, u32>,
+    /// The last [`DiskStep::Fill`] that has ended here, by the id of its job.
+    #[serde(default)]
+    pub last_fills: BTreeMap<u32, DiskStep>,
+    /// The resources that were attached here while they grew.
+    #[serde(default)]
+    pub owed_verifies: Vec<ResourceName>,
+    /// It has at least 0.7.0. So it rehearses a plan, and knows [`DiskStep::NoteVerified`] and
+    /// [`DiskStep::RaiseResyncRate`].
+    #[serde(default)]
+    pub can_rehearse: bool,
     /// The files of drbd.conf and the table, by path.
     pub files: BTreeMap<String, FileText>,
     pub symlinks: Vec<String>,
@@ -234,6 +248,12 @@ impl HostDisks {
         self.files.get(path).cloned().unwrap_or_default()
     }
 
+    /// The value of an option in the resource's own definition.
+    pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<String> {
+        let text = self.files.get(&self.any_layout(resource)?.file)?;
+        text.option_of(resource, name).map(String::from)
+    }
+
     /// The change to this text, if it is safe.
     pub(crate) fn change(&self, path: &str, after: FileText) -> Result<FileChange, Note> {
         let change = FileChange {
@@ -244,8 +264,9 @@ impl HostDisks {
         if self.symlinks.contains(&change.path) {
             return Err(change.refusal(&self.host, msg!("it is a symbolic link")));
         }
-        if change.before.is_generated() {
-            return Err(change.refusal(&self.host, msg!("its comments say that a tool writes it")));
+        if let Some(comment) = change.before.mark_of_tool() {
+            let why = msg!("this comment says that a tool writes it ({})", comment);
+            return Err(change.refusal(&self.host, why));
         }
         Ok(change)
     }
@@ -371,6 +392,24 @@ impl Survey {
         )
     }
 
+    /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.
+    pub(crate) fn is_in_use(&self, job: &DiskJob) -> bool {
+        job.domus.iter().any(|domu| {
+            let mut hosts = Vec::from_iter(job.sites.iter().filter_map(|it| self.find(&it.host)));
+            hosts.retain(|host| host.configs.iter().any(|it| it.domu == *domu));
+            prefer(&mut hosts, |host| host.kept_domus.contains(domu));
+            let mut configs = hosts.iter().flat_map(|host| &host.configs);
+            configs.any(|it| it.domu == *domu && it.all_resources().any(|it| *it == job.resource))
+        })
+    }
+
+    /// The disks of the domU that is called like this resource.
+    pub(crate) fn disks_of_namesake(&self, name: &ResourceName) -> Vec<&ResourceName> {
+        let configs = self.hosts.iter().flat_map(|host| &host.configs);
+        let namesakes = configs.filter(|config| config.domu.as_str() == name.as_str());
+        unique(namesakes.flat_map(|config| &config.resources))
+    }
+
     /// The size that guests see of a volume.
     pub(crate) fn device_size<'a>(
         &self,
@@ -394,6 +433,19 @@ impl Survey {
             jobs.insert((&job.domus, &job.resource, job.id), job);
         }
         jobs.into_values().collect()
+    }
+
+    /// Whether the replicas have to be compared before this growing is done.
+    pub(crate) fn owes_verify(&self, job: &DiskJob) -> bool {
+        let mut hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        hosts.any(|host| host.owed_verifies.contains(&job.resource))
+    }
+
+    /// Whether an earlier growing of the disk may have been through a boot that no host has noted.
+    pub(crate) fn has_unwatched_growing(&self, job: &DiskJob) -> bool {
+        let hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        let mut saved = hosts.flat_map(|host| &host.jobs);
+        saved.any(|it| it.name() == job.name() && !it.is_watched)
     }
 
     /// Whether a volume of the job exists.

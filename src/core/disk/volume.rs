@@ -22,6 +22,19 @@ pub(crate) struct LvmVolume {
     pub is_open: bool,
     /// It takes its space from a pool, and not from the group.
     pub is_thin: bool,
+    /// The name of that pool.
+    #[serde(default)]
+    pub pool: Option<String>,
+    /// Only an active thin pool has this.
+    #[serde(default)]
+    pub free_in_pool: Option<Size>,
+    #[serde(default)]
+    pub is_raid: bool,
+    /// LVM does not extend it then. The snapshots of a thin volume do not count.
+    #[serde(default)]
+    pub has_snapshot: bool,
+    #[serde(default)]
+    pub uuid: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -31,6 +44,12 @@ pub(crate) struct VolumeGroup {
     pub extent: Size,
     /// One of its disks is missing, so LVM refuses to change it.
     pub is_partial: bool,
+    /// It is on a shared resource, or inside a guest's disk.
+    #[serde(default)]
+    pub is_on_drbd: bool,
+    /// The logical sector sizes of its disks, in bytes. It is empty if they are not known.
+    #[serde(default)]
+    pub sector_sizes: Vec<u32>,
 }
 
 impl VolumeName {
@@ -151,6 +170,8 @@ mod tests {
             free: Size(0),
             extent: Size(4 * MIB),
             is_partial: false,
+            is_on_drbd: false,
+            sector_sizes: vec![512],
         };
         // DRBD 8.4 shows this size on a volume of 64 MiB.
         assert_eq!(group.size_for(Size(65496 * 1024), 1), Size(64 * MIB));

@@ -25,6 +25,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         disable_sendpage: Some(true),
         has_no_helper: false,
         nested_groups: Vec::new(),
+        sector_sizes: Vec::new(),
         resources,
         after_split_brain: vec![],
         connection_terms: Some(vec![]),

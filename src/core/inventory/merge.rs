@@ -110,6 +110,7 @@ impl Health {
     fn merge(&mut self, more: Health) {
         self.snapshots.extend(more.snapshots);
         self.resources.extend(more.resources);
+        add_missing(&mut self.sector_sizes, more.sector_sizes);
         if let (Some(known), Some(more)) = (&mut self.connection_terms, more.connection_terms) {
             add_missing(known, more);
         }

@@ -311,6 +311,8 @@ pub struct Health {
     pub has_no_helper: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nested_groups: Vec<NestedGroup>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sector_sizes: Vec<SectorSize>,
     /// The resources that drbd.conf has for the domUs in question.
     pub resources: Vec<ResourceSnapshot>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
@@ -394,6 +396,14 @@ pub struct UnfinishedDisk {
     pub(crate) command: String,
     pub(crate) domus: Vec<DomuName>,
     pub(crate) sites: Vec<Site>,
+}
+
+/// The logical sector size of the disk below a volume of DRBD.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SectorSize {
+    pub resource: ResourceName,
+    pub volume: u32,
+    pub bytes: u32,
 }
 
 /// A volume group inside a guest's disk, which the LVM of Dom0 sees.

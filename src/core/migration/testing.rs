@@ -94,6 +94,7 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
         connections: Default::default(),
         policies: Vec::new(),
         configured: configured("r0", &[]),
+        owed_verify: None,
     }
 }
 

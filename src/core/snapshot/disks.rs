@@ -9,6 +9,7 @@ use crate::core::names::{HostName, ResourceName, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{self, DiskSnapshot};
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -28,6 +29,16 @@ pub struct ResourceSnapshot {
     pub policies: Vec<SplitBrainPolicies>,
     /// Its section in drbd.conf.
     pub configured: ResourceConfig,
+    /// It was attached here while it grew. This command compares the replicas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owed_verify: Option<String>,
+}
+
+pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {
+    msg!(
+        "{} was attached anew while it grew, and its replicas have not been compared since",
+        resource
+    )
 }
 
 impl ResourceSnapshot {

@@ -8,7 +8,7 @@ use crate::core::names::DomuName;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::login_sessions;
-use crate::host::store::disk_jobs;
+use crate::host::store::{disk_jobs, growing_disks};
 use crate::host::store::{domu_lists, settings};
 use crate::msg;
 use crate::system::System;
@@ -60,6 +60,7 @@ impl LocalStatus {
         problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
         problems.extend(disk_jobs::problems(system));
+        problems.extend(growing_disks::problems(system));
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             let own_list = self.host_state.own_list(system);

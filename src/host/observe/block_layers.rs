@@ -162,6 +162,21 @@ fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
     )
 }
 
+/// The logical sector size of a block device, in bytes.
+pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
+    let mut name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
+    if attribute(system, &name, "partition").is_some() {
+        name = whole_device(system, &name)?;
+    }
+    attribute(system, &name, "queue/logical_block_size")?
+        .parse()
+        .ok()
+}
+
+pub(crate) fn lies_on_drbd(system: &dyn System, path: &str) -> bool {
+    layers_below(system, path).is_ok_and(|layer| layer.has_drbd())
+}
+
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
     has_signature(system, path, SWAP)
 }
@@ -463,6 +478,17 @@ mod tests {
         fs::create_dir_all(root.path().join("sys/devices/drbd1/holders")).unwrap();
         assert!(has_active_volume_or_mount(&system, 0));
         assert!(!has_active_volume_or_mount(&system, 1));
+    }
+
+    #[test]
+    fn a_partition_has_the_sectors_of_its_disk() {
+        let root = host();
+        let queue = root.path().join("sys/devices/loop0/queue");
+        fs::create_dir(&queue).unwrap();
+        fs::write(queue.join("logical_block_size"), "4096\n").unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        assert_eq!(sector_size(&system, "/dev/loop0p2"), Some(4096));
+        assert_eq!(sector_size(&system, "/dev/vda"), None);
     }
 
     #[test]

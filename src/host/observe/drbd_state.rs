@@ -6,6 +6,7 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::store::arrival::CachedDrbdConf;
+use crate::host::store::growing_disks;
 use crate::system::{CallError, Output, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -129,7 +130,8 @@ impl DrbdState {
         name: &ResourceName,
         all_options: Option<&ShowOutput>,
     ) -> Option<ResourceSnapshot> {
-        let resource = self.resource_without_options(name)?;
+        let mut resource = self.resource_without_options(name)?;
+        resource.owed_verify = growing_disks::owed_verify(system, name);
         // Only a resource that is up has options in force.
         let version = self.major_version.filter(|_| resource.replica.is_up());
         let running = version.and_then(|version| {
@@ -155,6 +157,7 @@ impl DrbdState {
             options: None,
             connections: BTreeMap::new(),
             policies: Vec::new(),
+            owed_verify: None,
         })
     }
 

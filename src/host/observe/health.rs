@@ -1,15 +1,16 @@
 //! Gathers the [`Health`] of this host: what `check` needs to know beyond the usual inventory, such
 //! as DRBD's module parameters and the services that start at boot.
 
-use crate::core::inventory::{ConfigSummary, Health, InventoryScope};
+use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName, unique};
 use crate::core::network::Bridges;
 use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
+use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::details;
-use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{DrbdState, HostState, InspectError, SnapshotPurpose};
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{conflicts, hotplug_script, login_sessions};
@@ -100,6 +101,7 @@ pub(super) fn inspect(
         block_drbd_is_ours,
         disable_sendpage: boolean_parameter(system, DISABLE_SENDPAGE_PARAMETER),
         nested_groups: nested_groups::find(system, drbd, configs),
+        sector_sizes: sector_sizes(system, drbd, configs, &names),
         has_no_helper: system
             .read(Path::new(USERMODE_HELPER_PARAMETER))
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),
@@ -123,6 +125,31 @@ pub(super) fn inspect(
         reverse_ssh_got_no_answer: reverse_ssh_error.is_some_and(|error| error.is_transient()),
         snapshots,
     })
+}
+
+/// Those of the named resources, and of the shared ones below the configs.
+fn sector_sizes(
+    system: &dyn System,
+    drbd: &DrbdState,
+    configs: &[ConfigSummary],
+    names: &[&ResourceName],
+) -> Vec<SectorSize> {
+    let shared = configs.iter().flat_map(|config| &config.shared_resources);
+    let mut sizes = Vec::new();
+    for name in unique(names.iter().copied().chain(shared)) {
+        for volume in drbd
+            .configured_resource(name)
+            .iter()
+            .flat_map(|it| &it.volumes)
+        {
+            sizes.extend(sector_size(system, &volume.disk).map(|bytes| SectorSize {
+                resource: name.clone(),
+                volume: volume.number,
+                bytes,
+            }));
+        }
+    }
+    sizes
 }
 
 /// Why this host could not send a domU back to `asker`. Without a migration key it still can with

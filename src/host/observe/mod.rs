@@ -1,7 +1,7 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
 mod absent_peers;
-mod block_layers;
+pub(crate) mod block_layers;
 mod bridges;
 mod capacity;
 pub(crate) mod cib;

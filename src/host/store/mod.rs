@@ -19,6 +19,7 @@ pub(crate) mod domu_notes;
 pub(crate) mod failed_fences;
 pub(crate) mod fences;
 pub(crate) mod former_replicas;
+pub(crate) mod growing_disks;
 pub(crate) mod heard_peers;
 pub(crate) mod history;
 pub(crate) mod last_migration;

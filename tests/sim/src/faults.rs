@@ -134,9 +134,10 @@ impl Planned {
     }
 }
 
-/// The words `xl create` do not match `xl create -n`, which only reads a config.
+/// The words `xl create` do not match `xl create -n`, which only reads a config. Likewise
+/// for LVM's `--test`.
 pub(crate) fn is_meant(command: &str, words: &str) -> bool {
-    let only_reads = |text: &str| text.contains(" create -n");
+    let only_reads = |text: &str| text.contains(" create -n") || text.contains(" --test");
     !only_reads(command) || only_reads(words)
 }
 

@@ -450,14 +450,24 @@ impl System for SimSystem<'_> {
     }
 
     fn resolve(&self, path: &Path) -> io::Result<String> {
+        let name = path.to_string_lossy();
+        if let Some(device) = self.lab.with(|f| f.resolve_storage(&self.host, &name)) {
+            return Ok(device);
+        }
         self.access(path)?;
-        let path = path.to_string_lossy();
+        let path = name;
         let target = self.lab.with(|f| f.resolve_stacked(&self.host, &path));
         Ok(target.unwrap_or_else(|| path.into_owned()))
     }
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let name = path.to_string_lossy();
+        if let Some(part) = self
+            .lab
+            .with(|f| f.superblock_part(&self.host, &name, offset))
+        {
+            return Ok(part);
+        }
         let bytes = match self.lab.with(|f| f.first_blocks(&self.host, &name)) {
             Some(blocks) => blocks.into_bytes(),
             None => self.read(path)?,

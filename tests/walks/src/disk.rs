@@ -91,7 +91,7 @@ impl Work {
         }
         lab.wait(30_000);
         if self.check_is_done(lab).is_err() {
-            let has_begun = ["lvcreate", "lvextend", "lvrename"]
+            let has_begun = ["run lvcreate", "run lvextend", "run lvrename"]
                 .iter()
                 .any(|step| lab.journal().contains(step));
             let names_it = |host| {
@@ -147,6 +147,8 @@ fn events_around_steps(lab: &Lab, whole: &Ran) -> BTreeSet<u64> {
         "run xm ",
         "run vgs ",
         "run lvs ",
+        "run lvm ",
+        "run drbdadm -c - ",
         "run ip ",
         "run stat ",
         "run drbdsetup show",

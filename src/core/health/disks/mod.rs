@@ -7,6 +7,7 @@
 //! * [`after_sb`]: the policies for a split brain.
 //! * [`agreement`]: addresses, algorithms and secrets that differ between two hosts.
 //! * [`out_of_sync`]: blocks that differ between two disks that are both UpToDate.
+//! * [`sectors`]: replicas on disks with different sector sizes.
 //!
 //! Most advice ends with `drbdadm adjust`, which also connects. [`safe_advice`] guards it.
 //!
@@ -19,6 +20,7 @@ mod fencing;
 mod in_force;
 mod out_of_sync;
 mod safe_advice;
+mod sectors;
 
 use crate::core::advice::{Advice, Note};
 use crate::core::health::{Finding, HostFacts, Level};
@@ -35,6 +37,7 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
     }
     after_sb::check_same_on_all_hosts(facts, findings);
     agreement::check_connection_terms(facts, findings);
+    sectors::check_are_alike(facts, findings);
     out_of_sync::check_third_hosts(facts, findings);
 }
 

@@ -90,6 +90,9 @@ pub struct Conf {
     /// Further options of the section `net`. They are only shown in the file.
     #[serde(default)]
     pub other_net_options: BTreeMap<String, String>,
+    /// The options of the resync's controller, such as `c-min-rate`. They change no speed.
+    #[serde(default)]
+    pub rates: BTreeMap<String, String>,
 }
 
 impl Default for Conf {
@@ -108,6 +111,7 @@ impl Default for Conf {
             become_primary_on: None,
             port: None,
             other_net_options: BTreeMap::new(),
+            rates: BTreeMap::new(),
         }
     }
 }

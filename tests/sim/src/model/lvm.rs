@@ -3,8 +3,9 @@
 //! The guests' data stays in the [`Replica`](super::Replica). A volume has what decides whether
 //! that can be attached, and how large it is.
 
-use crate::model::{Fleet, Version};
+use crate::model::{Fleet, Millis, Version};
 use serde::{Deserialize, Serialize};
+use xen_drbd::core::drbd::Disk;
 
 pub const EXTENT_BYTES: u64 = 4 << 20;
 
@@ -12,6 +13,8 @@ pub const EXTENT_BYTES: u64 = 4 << 20;
 pub struct Group {
     pub name: String,
     pub bytes: u64,
+    /// The logical sector size of its one disk.
+    pub sector_bytes: u32,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -28,11 +31,45 @@ pub struct LogicalVolume {
     pub noted_end: u64,
     /// DRBD has had it.
     pub has_held_data: bool,
+    /// It was Inconsistent when it was renamed, and so taken from its replica.
+    pub was_inconsistent: bool,
+    pub kind: VolumeKind,
+    pub uuid: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub enum VolumeKind {
+    #[default]
+    Linear,
+    /// RAID 1, which takes twice its size.
+    Raid,
+    Pool,
+    /// In the pool of this name. All of it has been written.
+    Thin(String),
+    /// Of the volume of this name.
+    Snapshot(String),
+}
+
+/// A resize for which the peer still rewrites its bitmap.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PendingResize {
+    pub due: Millis,
+    pub host: String,
+    pub resource: String,
 }
 
 impl LogicalVolume {
     pub fn path(&self) -> String {
         format!("/dev/{}/{}", self.group, self.name)
+    }
+
+    /// What so many bytes of it take from its group.
+    pub fn cost_of(&self, bytes: u64) -> u64 {
+        match self.kind {
+            VolumeKind::Raid => 2 * bytes,
+            VolumeKind::Thin(_) => 0,
+            _ => bytes,
+        }
     }
 
     pub fn is_all_overwritten(&self) -> bool {
@@ -56,6 +93,11 @@ impl LogicalVolume {
     }
 }
 
+/// The kernel's name of the disk of a host's first, second … group.
+pub fn disk_of_group(position: usize) -> String {
+    format!("sd{}", char::from(b'b' + position as u8))
+}
+
 impl Fleet {
     /// `word` is a path, or `GROUP/NAME`.
     pub fn logical_volume(&mut self, host: &str, word: &str) -> Option<&mut LogicalVolume> {
@@ -68,7 +110,7 @@ impl Fleet {
         let host = self.host(host);
         let total = host.groups.iter().find(|it| it.name == group)?.bytes;
         let own = host.volumes.iter().filter(|it| it.group == group);
-        Some(total.saturating_sub(own.map(|it| it.bytes).sum()))
+        Some(total.saturating_sub(own.map(|it| it.cost_of(it.bytes)).sum()))
     }
 
     pub fn is_volume_open(&self, host: &str, path: &str) -> bool {
@@ -144,6 +186,95 @@ impl Fleet {
         let volume = sizes.into_iter().min().unwrap_or(0);
         let bitmap = (volume / 4096 / 8).next_multiple_of(4096);
         volume.saturating_sub(36 * 1024 + bitmap * (members.len() as u64 - 1))
+    }
+
+    /// The disks of the groups and the logical volumes: the path, the kernel's name and the sector
+    /// size of each.
+    fn storage_devices(&self, host: &str) -> Vec<(String, String, u32)> {
+        let host = self.host(host);
+        let mut devices = Vec::new();
+        for (position, group) in host.groups.iter().enumerate() {
+            let name = disk_of_group(position);
+            devices.push((format!("/dev/{name}"), name, group.sector_bytes));
+            for (number, volume) in (1000..).zip(&host.volumes) {
+                if volume.group == group.name {
+                    devices.push((volume.path(), format!("dm-{number}"), group.sector_bytes));
+                }
+            }
+        }
+        devices
+    }
+
+    pub fn resolve_storage(&self, host: &str, path: &str) -> Option<String> {
+        let mut devices = self.storage_devices(host).into_iter();
+        let (_, name, _) = devices.find(|(own, ..)| own == path)?;
+        Some(format!("/dev/{name}"))
+    }
+
+    /// What sysfs has about them.
+    pub fn storage_files(&self, host: &str) -> Vec<(String, String)> {
+        let mut files = Vec::new();
+        for (_, name, sector_bytes) in self.storage_devices(host) {
+            let folder = format!("/sys/class/block/{name}");
+            files.push((format!("{folder}/size"), "2048\n".to_string()));
+            files.push((
+                format!("{folder}/queue/logical_block_size"),
+                format!("{sector_bytes}\n"),
+            ));
+        }
+        files
+    }
+
+    /// `/var/lib/drbd/drbd-minor-N.lkbd`, in which drbd-utils note the size of a volume.
+    pub fn size_note(&mut self, host: &str, path: &str) -> Option<String> {
+        let minor = path
+            .strip_prefix("/var/lib/drbd/drbd-minor-")?
+            .strip_suffix(".lkbd")?;
+        let mut own = self.resources.iter().filter(|it| it.is_in_file_of(host));
+        let resource = own.find(|it| it.volumes[0].minor.to_string() == minor)?;
+        let disk = resource.disks_on(host).remove(0);
+        Some(format!(
+            "{}\t{disk}\n",
+            self.logical_volume(host, &disk)?.noted_end
+        ))
+    }
+
+    /// Whether the replica that has this volume, or had it last, is Inconsistent.
+    pub fn is_inconsistent(&self, host: &str, volume: &LogicalVolume) -> bool {
+        let mut own = self.resources.iter().filter(|it| it.on.contains_key(host));
+        match own.find(|it| it.disks_on(host).contains(&volume.path())) {
+            Some(resource) => resource.on[host].disks.contains(&Disk::Inconsistent),
+            None => volume.was_inconsistent,
+        }
+    }
+
+    /// The flags and the magic number of DRBD's superblock, if that is what is read.
+    pub fn superblock_part(&mut self, host: &str, path: &str, offset: u64) -> Option<Vec<u8>> {
+        let mut volume = self.logical_volume(host, path)?.clone();
+        if let VolumeKind::Snapshot(origin) = &volume.kind {
+            let origin = format!("{}/{origin}", volume.group);
+            volume = self.logical_volume(host, &origin)?.clone();
+        }
+        if offset != volume.bytes - 4096 + 56 {
+            return None;
+        }
+        if volume.metadata_end != Some(volume.bytes) {
+            return Some(vec![0; 8]);
+        }
+        let flags = 0x80 | u8::from(!self.is_inconsistent(host, &volume));
+        Some(vec![0, 0, 0, flags, 0x83, 0x74, 0x02, 0x6b])
+    }
+
+    pub(crate) fn finish_resizes(&mut self) {
+        let clock = self.clock;
+        for pending in Vec::from_iter(self.pending_resizes.extract_if(.., |it| it.due <= clock)) {
+            if self
+                .replica(&pending.host, &pending.resource)
+                .is_some_and(|it| it.up)
+            {
+                crate::programs::drbd_size::resize_now(self, &pending.host, &pending.resource);
+            }
+        }
     }
 
     /// The files in sysfs that have the sizes of a host's devices.

@@ -77,6 +77,14 @@ pub struct Fleet {
     /// Whether the resources are in files, and on logical volumes.
     #[serde(default)]
     pub has_storage: bool,
+    /// How many MiB `dd` writes to a volume in a second. `None`: it takes no time.
+    #[serde(default)]
+    pub disk_speed: Option<u64>,
+    /// How long a peer takes to rewrite its bitmap in a resize.
+    #[serde(default)]
+    pub resize_takes: Millis,
+    #[serde(default)]
+    pub pending_resizes: Vec<lvm::PendingResize>,
     /// The handler calls that DRBD has not made yet.
     #[serde(default)]
     pub handler_calls: Vec<HandlerCall>,

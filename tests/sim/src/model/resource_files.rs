@@ -2,12 +2,12 @@
 //! all hosts of a resource have the same drbd.conf, which is only in the model.
 //!
 //! The files decide on the hosts, their addresses and their disks. Of the options, `fencing`,
-//! `quorum` and `verify-alg` are read, when the file changes.
+//! `quorum`, `verify-alg` and those of the resync's rate are read, when the file changes.
 
 use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
 use crate::model::{Conf, Fleet, PeerLink, Replica, Resource, VolumeConf};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
 
 const FOLDER: &str = "/etc/drbd.d";
@@ -21,6 +21,12 @@ pub struct ResourceFile {
     /// What the hosts inherit.
     inherited: FileSection,
     options: BTreeMap<String, String>,
+    /// Whether a disk or device is named within a section `volume`, or outside of one.
+    #[serde(default)]
+    in_volume_section: BTreeSet<bool>,
+    /// The hosts that are named outside of `on`.
+    #[serde(default)]
+    named_hosts: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -34,6 +40,18 @@ pub struct FileSection {
 }
 
 impl ResourceFile {
+    /// What the real `drbdadm` refuses.
+    fn fault(&self) -> Option<String> {
+        if self.in_volume_section.len() > 1 {
+            return Some("volume 0 must not be implicit on one but not the other".to_string());
+        }
+        let mut named = self.named_hosts.iter();
+        let stranger = named.find(|it| *it != "both" && !self.hosts.contains_key(*it))?;
+        Some(format!(
+            "hostname '{stranger}' not found in any 'on' section"
+        ))
+    }
+
     pub fn disk(&self, host: &str, volume: u32) -> Option<&String> {
         self.hosts
             .get(host)?
@@ -79,6 +97,7 @@ impl Fleet {
             host.groups.push(Group {
                 name: "vg0".to_string(),
                 bytes: 500 << 30,
+                sector_bytes: 512,
             });
             let common = b"global { usage-count no; }\n";
             let _ = host
@@ -141,6 +160,9 @@ impl Fleet {
             if is_v9 { "net" } else { "disk" },
             conf.fencing
         );
+        for (option, value) in &conf.other_net_options {
+            text += &format!("    net {{ {option} \"{value}\"; }}\n");
+        }
         if conf.quorum {
             text += "    options { quorum majority; }\n";
         }
@@ -166,6 +188,20 @@ impl Fleet {
         text + "}\n"
     }
 
+    /// The fleet as it would be if this text were the whole drbd.conf of the host.
+    pub fn with_drbd_conf(&self, host: &str, text: &[u8]) -> Result<Fleet, String> {
+        let mut fleet = self.clone();
+        let files = &mut fleet.host_mut(host).files;
+        for name in files.list(FOLDER).unwrap_or_default() {
+            files.remove(&format!("{FOLDER}/{name}"));
+        }
+        let path = format!("{FOLDER}/STDIN.res");
+        let _ = files.write(&path, text, 0o600);
+        let read = fleet.read_resource_files(host);
+        read.map_err(|why| why.replace(&path, "STDIN"))?;
+        Ok(fleet)
+    }
+
     /// Brings the model in line with a host's files. The error is that of `drbdadm`.
     pub fn read_resource_files(&mut self, host: &str) -> Result<(), String> {
         if !self.has_storage {
@@ -183,6 +219,9 @@ impl Fleet {
         for (name, file) in &found {
             if let Some(stranger) = file.hosts.keys().find(|it| !self.hosts.contains_key(*it)) {
                 return Err(format!("{}: the lab has no host {stranger}\n", file.path));
+            }
+            if let Some(fault) = file.fault() {
+                return Err(format!("{}: in resource {name}: {fault}\n", file.path));
             }
             if self.resource(name).and_then(|it| it.file_of(host)) != Some(file) {
                 self.define(host, name, file);
@@ -225,6 +264,8 @@ impl Fleet {
                 .get("fencing")
                 .map_or(Fencing::DontCare, |it| it.as_str().into());
             conf.quorum = file.options.get("quorum").is_some_and(|it| it != "off");
+            conf.rates = file.options.clone();
+            conf.rates.retain(|name, _| name.starts_with("c-"));
             conf.verifies |= file.options.contains_key("verify-alg");
         }
         replica.file = Some(file.clone());
@@ -297,6 +338,16 @@ fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
             (';', Some(name)) => {
                 let file = resources.entry(name.to_string()).or_default();
                 file.path = path.to_string();
+                match words[..] {
+                    ["disk", "none"] => {}
+                    ["disk" | "device", ..] => {
+                        file.in_volume_section.insert(within("volume").is_some());
+                    }
+                    ["host" | "become-primary-on", host, ..] => {
+                        file.named_hosts.insert(host.to_string());
+                    }
+                    _ => {}
+                }
                 read_setting(
                     file,
                     within("on"),
@@ -338,7 +389,7 @@ fn read_setting(
             (section.address, section.port) = (address.to_string(), port.parse().ok()?);
         }
         ["node-id", id] => section.node_id = id.parse().ok()?,
-        ["hosts", ..] => {}
+        ["host" | "hosts", ..] => {}
         [option, ..] => drop(
             file.options
                 .insert(option.to_string(), words[1..].join(" ")),

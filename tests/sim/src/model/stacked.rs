@@ -89,7 +89,7 @@ impl Resource {
         }
     }
 
-    fn device_name(&self) -> String {
+    pub fn device_name(&self) -> String {
         format!("drbd{}", self.volumes[0].minor)
     }
 }
@@ -237,6 +237,7 @@ impl Fleet {
     /// `holders` are links on a real host. With a `device`, those of other devices may be left out.
     pub fn block_files(&self, host: &str, device: Option<&str>) -> BTreeMap<String, String> {
         let mut files = BTreeMap::from_iter(self.size_files(host));
+        files.extend(self.storage_files(host));
         let mut mounts = vec!["22 1 254:0 / / rw,noatime shared:1 - ext4 /dev/vda rw".to_string()];
         let mut mounted = Vec::new();
         for (resource, stacked) in self.stacked_on(host) {

@@ -3,6 +3,7 @@
 use crate::invariants::Kind;
 use crate::model::Fleet;
 use crate::model::drbd::JUST_CREATED;
+use crate::model::lvm::PendingResize;
 use crate::programs::Printed;
 use xen_drbd::core::drbd::{Disk, DrbdVersion, Role};
 
@@ -50,8 +51,21 @@ fn note_first_use(f: &mut Fleet, host: &str, name: &str) {
     }
 }
 
-/// Without all peers it succeeds, and nothing grows.
+/// It returns before the peer has answered.
 pub(super) fn resize(f: &mut Fleet, host: &str, name: &str) -> Printed {
+    if f.resize_takes == 0 {
+        return resize_now(f, host, name);
+    }
+    f.pending_resizes.push(PendingResize {
+        due: f.clock + f.resize_takes,
+        host: host.to_string(),
+        resource: name.to_string(),
+    });
+    Printed::ok("")
+}
+
+/// Without all peers it succeeds, and nothing grows.
+pub(crate) fn resize_now(f: &mut Fleet, host: &str, name: &str) -> Printed {
     let members = f.partition(host, name);
     let is_primary = |member: &&String| {
         f.replica(member, name)

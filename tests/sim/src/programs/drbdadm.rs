@@ -30,6 +30,9 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     if args.iter().any(|a| matches!(*a, "--version" | "-V")) {
         return Printed::ok(misc::drbd_versions(generation, (utils.major, utils.minor)));
     }
+    if let ["-c", "-", "dump-xml", ..] = args {
+        return drbdadm_conf::dump_xml_of_input(ctx, generation);
+    }
     let args = args.iter().copied().filter(|arg| *arg != "--");
     let (options, words): (Vec<&str>, Vec<&str>) = args.partition(|arg| arg.starts_with('-'));
     let Some((command, operands)) = words.split_first() else {

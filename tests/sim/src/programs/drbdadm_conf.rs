@@ -217,6 +217,20 @@ pub fn dump_xml(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed 
     })
 }
 
+/// `drbdadm -c - dump-xml`.
+pub fn dump_xml_of_input(ctx: &Ctx<'_>, generation: DrbdVersion) -> Printed {
+    let fleet = match ctx.lab.with(|f| f.with_drbd_conf(ctx.host, ctx.input)) {
+        Ok(fleet) => fleet,
+        Err(why) => return Printed::fail(10, why),
+    };
+    let own = fleet
+        .resources
+        .iter()
+        .filter(|it| it.is_in_file_of(ctx.host));
+    let resources = String::from_iter(own.map(|it| xml_one(&fleet, ctx.host, generation, it)));
+    Printed::ok(format!("<config file=\"STDIN\">\n{resources}</config>\n"))
+}
+
 fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) -> String {
     let name = &resource.name;
     let conf = resource

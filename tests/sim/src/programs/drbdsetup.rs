@@ -1,6 +1,6 @@
 //! `drbdsetup`.
 
-use crate::model::{Fleet, Resource};
+use crate::model::{Fleet, Replica, Resource};
 use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Target, generations};
 use crate::programs::drbdadm_change::{may_be_outdated, net_error, outdate, set_role};
@@ -61,6 +61,12 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             Ok(()) => Printed::ok(""),
             Err(refusal) => Printed::fail(11, format!("State change failed: {}\n", refusal.text())),
         },
+        "disk-options" if generation == DrbdVersion::V84 => {
+            set_rates(ctx, generation, operands, &options)
+        }
+        "peer-device-options" if generation == DrbdVersion::V9 => {
+            set_rates(ctx, generation, operands, &options)
+        }
         "outdate" => ctx.lab.with(|f| outdate_minor(f, ctx.host, operands)),
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
@@ -70,6 +76,41 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             signal: None,
         },
     }
+}
+
+/// The options of the resync's rate. The model has them once for the whole resource.
+fn set_rates(
+    ctx: &Ctx<'_>,
+    generation: DrbdVersion,
+    operands: &[&str],
+    options: &[&str],
+) -> Printed {
+    ctx.lab.with(|f| {
+        let resource = find(f, ctx.host, generation, operands.first().unwrap_or(&""));
+        let name = resource.map_or(String::new(), |it| it.name.clone());
+        let Some(replica) = f.replica_mut(ctx.host, &name).filter(|it| it.up) else {
+            return Printed::fail(10, "Failure: (127) Device minor not allocated\n");
+        };
+        let rates = &mut replica.options.rates;
+        for option in options {
+            match option.trim_start_matches('-').split_once('=') {
+                // These are the defaults, which `show` leaves out.
+                Some((name @ "c-min-rate", "250") | (name @ "c-fill-target", "100")) => {
+                    drop(rates.remove(name))
+                }
+                Some((name, value)) if name.starts_with("c-") => {
+                    drop(rates.insert(name.into(), value.into()))
+                }
+                _ => return Printed::fail(20, format!("{option} is not simulated\n")),
+            }
+        }
+        Printed::ok("")
+    })
+}
+
+fn rate_lines(replica: &Replica) -> String {
+    let rates = replica.options.rates.iter();
+    String::from_iter(rates.map(|(name, value)| format!("                {name:16}\t{value};\n")))
 }
 
 /// Runs a command that takes a minor with every version of DRBD.
@@ -502,7 +543,14 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
         if net.fencing != Fencing::DontCare {
             out += &format!("            fencing         \t{};\n", net.fencing);
         }
-        out += &format!("            _name           \t\"{peer}\";\n        }}\n    }}\n");
+        out += &format!("            _name           \t\"{peer}\";\n        }}\n");
+        if !replica.options.rates.is_empty() {
+            let rates = rate_lines(replica);
+            out += &format!(
+                "        volume 0 {{\n            disk {{\n{rates}            }}\n        }}\n"
+            );
+        }
+        out += "    }\n";
     }
     out + "}\n\n"
 }
@@ -554,6 +602,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
                 replica.options.fencing
             );
         }
+        out += &rate_lines(replica);
         out += "            }\n        }\n";
     }
     out + "    }\n}\n"

@@ -2,11 +2,34 @@
 
 use crate::invariants::Kind;
 use crate::model::Fleet;
-use crate::model::lvm::{EXTENT_BYTES, LogicalVolume};
+use crate::model::lvm::{EXTENT_BYTES, LogicalVolume, VolumeKind, disk_of_group};
+use crate::model::stacked::Form;
 use crate::programs::{Ctx, Printed};
+
+const TEST_MODE: &str =
+    "  TEST MODE: Metadata will NOT be updated and volumes will not be (de)activated.\n";
 
 /// `None`: it is none of these programs, or not about such a volume.
 pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
+    if let Some(speed) = ctx
+        .lab
+        .with(|fleet| fleet.disk_speed)
+        .filter(|_| name == "dd")
+    {
+        let bytes: u64 = operand(args, "count=")
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(0);
+        ctx.lab.pass(bytes * 1000 / (speed << 20));
+        ctx.lab.exit_if_killed(ctx.host, ctx.caller);
+    }
+    if let ("lvm", [command, "--test", rest @ ..]) = (name, args) {
+        let before = ctx.lab.with(|fleet| fleet.host(ctx.host).volumes.clone());
+        let mut printed = run(ctx, command, rest)?;
+        ctx.lab
+            .with(|fleet| fleet.host_mut(ctx.host).volumes = before);
+        printed.err.insert_str(0, TEST_MODE);
+        return Some(printed);
+    }
     ctx.lab.with(|fleet| {
         if !fleet.has_storage {
             return None;
@@ -33,12 +56,19 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             },
             ("dd", _) => lvm.write(operand(args, "of=").filter(|it| *it != "/dev/null")?, args),
             ("stat", [.., path]) => match lvm.fleet.host(ctx.host).files.read(path) {
-                Ok(bytes) => Ok(format!("{} regular file\n", bytes.len())),
+                Ok(bytes) => Ok(format!("{} {} regular file\n", bytes.len(), time_of(&bytes))),
                 Err(why) => Err(format!("cannot statx '{path}': {why}")),
             },
             _ => return None,
         };
         Some(done.map_or_else(|why| Printed::fail(5, format!("  {why}\n")), Printed::ok))
+    })
+}
+
+/// The simulated files have no times, so another content stands for a later change.
+fn time_of(content: &[u8]) -> u32 {
+    content.iter().fold(0, |sum: u32, byte| {
+        sum.wrapping_mul(31).wrapping_add((*byte).into())
     })
 }
 
@@ -80,27 +110,82 @@ impl Lvm<'_> {
 
     /// The columns are always those that xen-migrate asks for.
     fn report(&self, program: &str, args: &[&str]) -> String {
-        let host = self.fleet.host(self.host);
+        let rows = match program {
+            "vgs" => self.group_rows(),
+            _ => {
+                let volumes = &self.fleet.host(self.host).volumes;
+                volumes.iter().map(|it| self.volume_row(it)).collect()
+            }
+        };
+        rows.replace('|', option(args, &["--separator"]).unwrap_or(" "))
+    }
+
+    fn group_rows(&self) -> String {
         let mut text = String::new();
-        for group in host.groups.iter().filter(|_| program == "vgs") {
+        for (position, group) in self.fleet.host(self.host).groups.iter().enumerate() {
             let free = self.fleet.free_bytes(self.host, &group.name).unwrap_or(0);
-            text += &format!("  {}|wz--n-|{free}|{EXTENT_BYTES}\n", group.name);
-        }
-        for it in host.volumes.iter().filter(|_| program == "lvs") {
-            let open = if self.fleet.is_volume_open(self.host, &it.path()) {
-                'o'
-            } else {
-                '-'
-            };
+            let disk = disk_of_group(position);
             text += &format!(
-                "  {}|{}|-wi-a{open}----|{}||{}\n",
-                it.group,
-                it.name,
-                it.bytes,
-                it.tags.join(",")
+                "  {}|wz--n-|{free}|{EXTENT_BYTES}|/dev/{disk}\n",
+                group.name
             );
         }
-        text.replace('|', option(args, &["--separator"]).unwrap_or(" "))
+        for (resource, stacked) in self.fleet.stacked_on(self.host) {
+            if matches!(stacked.form, Form::Volume | Form::ThinVolume) {
+                let (group, free) = (stacked.names().0, 100u64 << 30);
+                let disk = resource.device_name();
+                text += &format!("  {group}|wz--n-|{free}|{EXTENT_BYTES}|/dev/{disk}\n");
+            }
+        }
+        text
+    }
+
+    fn volume_row(&self, volume: &LogicalVolume) -> String {
+        let (mut origin_size, mut pool, mut used) = (String::new(), "", String::new());
+        let (mut kind, mut target) = ('-', '-');
+        match &volume.kind {
+            VolumeKind::Linear => {}
+            VolumeKind::Raid => (kind, target) = ('r', 'r'),
+            VolumeKind::Thin(name) => (kind, target, pool) = ('V', 't', name),
+            VolumeKind::Pool => {
+                let thin = VolumeKind::Thin(volume.name.clone());
+                let bytes: u64 = self
+                    .in_group_of(volume)
+                    .filter(|it| it.kind == thin)
+                    .map(|it| it.bytes)
+                    .sum();
+                (kind, target) = ('t', 't');
+                used = format!("{:.2}", 100.0 * bytes as f64 / volume.bytes as f64);
+            }
+            VolumeKind::Snapshot(origin) => {
+                (kind, target) = ('s', 's');
+                let origin = self.in_group_of(volume).find(|it| it.name == *origin);
+                origin_size = origin.map_or(0, |it| it.bytes).to_string();
+            }
+        }
+        if self.has_snapshot(volume) {
+            kind = 'o';
+        }
+        let is_open = self.fleet.is_volume_open(self.host, &volume.path());
+        format!(
+            "  {}|{}|{kind}wi-a{}{target}---|{}|{origin_size}|{}|{pool}|{used}|{:032x}\n",
+            volume.group,
+            volume.name,
+            if is_open { 'o' } else { '-' },
+            volume.bytes,
+            volume.tags.join(","),
+            volume.uuid
+        )
+    }
+
+    fn in_group_of(&self, volume: &LogicalVolume) -> impl Iterator<Item = &LogicalVolume> {
+        let volumes = self.fleet.host(self.host).volumes.iter();
+        volumes.filter(move |it| it.group == volume.group)
+    }
+
+    fn has_snapshot(&self, volume: &LogicalVolume) -> bool {
+        let snapshot = VolumeKind::Snapshot(volume.name.clone());
+        self.in_group_of(volume).any(|it| it.kind == snapshot)
     }
 
     fn check_room(&self, group: &str, bytes: u64) -> Result<(), String> {
@@ -121,7 +206,12 @@ impl Lvm<'_> {
     }
 
     fn create(&mut self, group: &str, args: &[&str]) -> Result<String, String> {
-        let usage = "Simulated is: lvcreate -L SIZE -n NAME GROUP";
+        let usage = "Simulated is: lvcreate [--snapshot] -L SIZE -n NAME GROUP[/ORIGIN]";
+        let (group, kind) = match group.trim_start_matches("/dev/").split_once('/') {
+            Some((group, origin)) => (group, VolumeKind::Snapshot(origin.to_string())),
+            None => (group, VolumeKind::Linear),
+        };
+        let uuid = self.fleet.events;
         let name = option(args, &["-n", "--name"]).ok_or(usage)?;
         let bytes = bytes_of(option(args, &["-L", "--size"]).ok_or(usage)?)?;
         self.check_name_is_free(group, name)?;
@@ -130,6 +220,8 @@ impl Lvm<'_> {
             group: group.to_string(),
             name: name.to_string(),
             bytes,
+            kind,
+            uuid,
             tags: Vec::from_iter(option(args, &["--addtag"]).map(String::from)),
             ..LogicalVolume::default()
         });
@@ -145,14 +237,23 @@ impl Lvm<'_> {
         if more == 0 {
             return Err("New size is not larger than existing size".to_string());
         }
-        self.check_room(&volume.group, more)?;
+        if self.has_snapshot(&volume) {
+            return Err(
+                "Snapshot origin volumes can be resized only while inactive: try lvchange -an."
+                    .to_string(),
+            );
+        }
+        self.check_room(&volume.group, volume.cost_of(more))?;
         self.volume(word)?.bytes += more;
         Ok(String::new())
     }
 
     fn rename(&mut self, group: &str, old: &str, new: &str) -> Result<String, String> {
         self.check_name_is_free(group, new)?;
-        self.volume(&format!("{group}/{old}"))?.name = new.to_string();
+        let before = self.volume(&format!("{group}/{old}"))?.clone();
+        let was_inconsistent = self.fleet.is_inconsistent(self.host, &before);
+        let volume = self.volume(&format!("{group}/{old}"))?;
+        (volume.name, volume.was_inconsistent) = (new.to_string(), was_inconsistent);
         Ok(String::new())
     }
 

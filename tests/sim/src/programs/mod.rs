@@ -4,7 +4,7 @@
 //! `tests/recorded/lab`).
 
 mod drbd_gi;
-mod drbd_size;
+pub(crate) mod drbd_size;
 pub mod drbd_text;
 pub mod drbdadm;
 pub mod drbdadm_change;
@@ -166,6 +166,9 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
     }
     if path.starts_with(net_files::FOLDER) && !is_written() {
         return lab.with(|f| net_files::near(f, host, path).remove(path));
+    }
+    if let Some(note) = lab.with(|f| f.size_note(host, path)) {
+        return Some(note);
     }
     let of_a_reboot = lab.with(|f| crate::hotplug::file_of_a_reboot(f.host(host), path));
     of_a_reboot.or_else(|| misc::virtual_file(lab, host, path))

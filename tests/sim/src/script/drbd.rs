@@ -2,7 +2,7 @@
 
 use crate::Lab;
 use crate::model::Version;
-use crate::model::lvm::Group;
+use crate::model::lvm::{Group, LogicalVolume, VolumeKind};
 use crate::model::net_options::Net;
 use crate::model::{Conf, Fleet, Host, Replica};
 use xen_drbd::core::drbd::{Fencing, Protocol};
@@ -34,8 +34,45 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                 groups.push(Group {
                     name: name.to_string(),
                     bytes: gib << 30,
+                    sector_bytes: 512,
                 });
             });
+        }
+        ["sectors", host, name, bytes] => {
+            let bytes = bytes.parse().map_err(|_| "bytes are expected")?;
+            lab.with(|fleet| {
+                let mut groups = fleet.host_mut(host).groups.iter_mut();
+                groups
+                    .find(|it| it.name == name)
+                    .map(|it| it.sector_bytes = bytes)
+            })
+            .ok_or("no such group")?;
+        }
+        ["raid", resource, host] => {
+            lab.with(|fleet| fleet.change_volumes(host, resource, |it| it.kind = VolumeKind::Raid))
+        }
+        ["thin", resource, host, gib] => {
+            let gib: u64 = gib.parse().map_err(|_| "GiB are expected")?;
+            lab.with(|fleet| {
+                fleet.change_volumes(host, resource, |it| {
+                    it.kind = VolumeKind::Thin("pool".into())
+                });
+                fleet.host_mut(host).volumes.push(LogicalVolume {
+                    group: "vg0".to_string(),
+                    name: "pool".to_string(),
+                    bytes: gib << 30,
+                    kind: VolumeKind::Pool,
+                    ..LogicalVolume::default()
+                });
+            });
+        }
+        ["disk-speed", mib] => {
+            let mib = mib.parse().map_err(|_| "MiB are expected")?;
+            lab.with(|fleet| fleet.disk_speed = Some(mib));
+        }
+        ["slow-resize", time] => {
+            let takes = super::words::millis(time)?;
+            lab.with(|fleet| fleet.resize_takes = takes);
         }
         ["new-utils", host] => lab.with(|fleet| fleet.host_mut(host).utils = Version::new(9, 26)),
         ["qnetd", host] => crate::programs::qdevice::install_qnetd(lab, host),

@@ -19,7 +19,8 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
     match words[..] {
         ["answer", answer] => lab.answer(answer == "y"),
         [
-            "table" | "file" | "swap" | "clock" | "corrupt" | "split-brain" | "unadjusted",
+            "table" | "file" | "swap" | "clock" | "corrupt" | "split-brain" | "unadjusted"
+            | "sectors",
             ..,
         ] => {
             fleet::apply(lab, &words, line)?;

@@ -94,7 +94,8 @@ impl Checks<'_> {
         };
         self.add_problem(Check::Drbd, state_problem);
 
-        let data_problem = target_data::mismatch_problem(here, self.there, on_source, to);
+        let data_problem = target_data::mismatch_problem(here, self.there, on_source, to)
+            .or_else(|| target_data::owed_verify_problem(on_source, on_target));
         self.add_problem(Check::Drbd, data_problem);
 
         let dual_primary_problem = drbd_conf::protocol_problem(on_source, to)

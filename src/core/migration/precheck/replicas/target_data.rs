@@ -14,7 +14,7 @@ use crate::core::migration::precheck::Objection;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, verify_is_owed};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
@@ -53,6 +53,19 @@ pub(super) fn mismatch_problem(
         // all the same.
         None => differing_blocks_problem(source, on_source, to),
     }
+}
+
+/// Whichever host has lost track of its blocks, the target may lack some.
+pub(super) fn owed_verify_problem(
+    on_source: &ResourceSnapshot,
+    on_target: Option<&ResourceSnapshot>,
+) -> Option<DiskProblem> {
+    let mut ends = [Some(on_source), on_target].into_iter().flatten();
+    let command = ends.find_map(|end| end.owed_verify.clone())?;
+    Some((
+        verify_is_owed(&on_source.replica.resource),
+        Advice::Fix(command),
+    ))
 }
 
 /// The problem of blocks that the source has marked as out of sync with the target. After the

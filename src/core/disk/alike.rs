@@ -1,0 +1,134 @@
+//! Whether the volumes of a new replica can stand in for those of the others.
+
+use super::job::DiskJob;
+use super::survey::{HostDisks, Survey};
+use super::volume::{LvmVolume, VolumeName};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::layout::Site;
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::msg;
+
+/// Checks the volume groups that are to get a replica.
+pub(super) fn check_groups(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    for site in job.new_sites() {
+        let host = survey.host(&site.host)?;
+        if host.has_all_disks_attached(&job.resource) {
+            continue;
+        }
+        for (number, name) in volumes_of(site) {
+            if host.group(&name.group)?.is_on_drbd {
+                return Err(msg!(
+                    "The volume group {} on {} lies on DRBD, so it cannot hold a replica.",
+                    name.group,
+                    site.host
+                )
+                .into());
+            }
+            check_sectors(job, site, number, &name.group, survey)?;
+        }
+    }
+    Ok(())
+}
+
+/// DRBD connects and resynchronises such replicas without a word. Then the guest's smaller writes
+/// fail, and after its next boot it misreads its partition table.
+fn check_sectors(
+    job: &DiskJob,
+    new: &Site,
+    number: u32,
+    group: &str,
+    survey: &Survey,
+) -> Result<(), Note> {
+    for own in sector_sizes(job, new, number, survey) {
+        for other in job.sites.iter().filter(|site| site.host != new.host) {
+            let mut sizes = sector_sizes(job, other, number, survey).into_iter();
+            let Some(theirs) = sizes.find(|theirs| *theirs != own) else {
+                continue;
+            };
+            let what = msg!(
+                "The volume group {} on {} has sectors of {} bytes, and {} on {} has {}. A guest's writes would fail.",
+                group,
+                new.host,
+                own,
+                job.resource,
+                other.host,
+                theirs
+            );
+            let advice = msg!("Use disks with the same logical sector size on all its hosts.");
+            return Err(Note::new(what, [Advice::Do(advice)]));
+        }
+    }
+    Ok(())
+}
+
+/// A new volume may come to lie on any disk of its group. The list is empty if that is not known.
+fn sector_sizes(job: &DiskJob, site: &Site, number: u32, survey: &Survey) -> Vec<u32> {
+    let configured = site.volumes.iter().find(|it| it.number == number);
+    let (Some(host), Some(configured)) = (survey.find(&site.host), configured) else {
+        return Vec::new();
+    };
+    if !job.is_new(site) {
+        return Vec::from_iter(host.sector_sizes.get(&configured.disk).copied());
+    }
+    let group = VolumeName::of_path(&configured.disk).and_then(|it| host.group(&it.group).ok());
+    group.map_or(Vec::new(), |it| it.sector_sizes.clone())
+}
+
+/// What the plan has to say about the new volumes.
+pub(crate) fn remarks(job: &DiskJob, survey: &Survey) -> Vec<Message> {
+    let mut remarks = Vec::new();
+    for site in job.new_sites() {
+        let Some((host, old)) = volume_to_match(job, site, survey) else {
+            continue;
+        };
+        if old.is_raid {
+            remarks.push(msg!(
+                "{}: the new volume has no RAID of LVM, unlike {} on {}",
+                site.host,
+                old.name,
+                host
+            ));
+        } else if old.is_thin {
+            remarks.push(msg!(
+                "{}: the new volume is not in a thin pool, unlike {} on {}",
+                site.host,
+                old.name,
+                host
+            ));
+        }
+    }
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let mut volumes = site.volumes.iter();
+        let is_unknown = volumes.any(|it| sector_sizes(job, site, it.number, survey).is_empty());
+        if is_unknown && job.new_sites().count() > 0 {
+            remarks.push(msg!(
+                "{}: its sector size is not known; it must be the same on all hosts (blockdev --getss)",
+                site.host
+            ));
+        }
+    }
+    remarks
+}
+
+/// The volume that the new one replaces. If that cannot be seen, a peer's stands for it.
+fn volume_to_match<'a>(
+    job: &DiskJob,
+    new: &Site,
+    survey: &'a Survey,
+) -> Option<(&'a HostName, &'a LvmVolume)> {
+    let replaced = job.leaving_site().unwrap_or(new);
+    let on_site = |site: &Site| {
+        let host: &HostDisks = survey.find(&site.host)?;
+        let volumes = volumes_of(site).filter_map(|(_, name)| host.volume(&name));
+        let volume = volumes.max_by_key(|it| (it.is_raid, it.is_thin))?;
+        Some((&host.host, volume))
+    };
+    on_site(replaced).or_else(|| job.staying_sites().find_map(on_site))
+}
+
+/// Each with its number.
+fn volumes_of(site: &Site) -> impl Iterator<Item = (u32, VolumeName)> {
+    let volumes = site.volumes.iter();
+    volumes.filter_map(|it| Some((it.number, VolumeName::of_path(&it.disk)?)))
+}

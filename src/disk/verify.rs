@@ -1,0 +1,154 @@
+//! Compares the replicas after a growing, if that is owed. [`growing_disks`] says when it is.
+
+use super::hosts::DiskHosts;
+use super::progress::DiskProgress;
+use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
+use crate::core::command::OwnCommand;
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::survey::Survey;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::Message;
+use crate::host::observe::hostname;
+use crate::host::store::growing_disks;
+use crate::msg;
+use crate::system::System;
+
+/// DRBD's progress is in hundredths of a percent.
+const ALL_DONE: u64 = 10_000;
+
+pub(super) fn is_owed(system: &dyn System, job: &DiskJob) -> bool {
+    growing_disks::owed_verify(system, &job.resource).is_some()
+}
+
+/// From now on this host notices if it attaches the disk.
+pub(super) fn watch(system: &dyn System, job: &DiskJob, is_owed: bool) -> Result<(), Message> {
+    let site = job
+        .site(&hostname::host(system)?)
+        .filter(|it| it.has_disks());
+    let (DiskWork::Grow(size), Some(site)) = (&job.work, site) else {
+        return Ok(());
+    };
+    // The job's own command may add to the size.
+    let (resource, size) = (&job.resource, size.exactly());
+    let command = format!("xen-migrate disk grow {resource} --size {size}");
+    growing_disks::save(system, resource, site.volumes[0].minor, command, is_owed)
+}
+
+/// Like [`watch`], but only on a host that watches already.
+pub(super) fn watch_again(
+    system: &dyn System,
+    job: &DiskJob,
+    is_owed: bool,
+) -> Result<(), Message> {
+    if growing_disks::is_growing(system, &job.resource) {
+        watch(system, job, is_owed)?;
+    }
+    Ok(())
+}
+
+/// The verify of one job. Only a growing can owe one.
+pub(super) struct OwedVerify<'a> {
+    job: &'a DiskJob,
+    /// It is owed although no host may say so, because one has an older release.
+    is_presumed: bool,
+}
+
+impl<'a> OwedVerify<'a> {
+    /// `survey` is from before the job was saved.
+    pub(super) fn of(job: &'a DiskJob, survey: &Survey) -> Self {
+        let is_presumed = survey.has_unwatched_growing(job);
+        OwedVerify { job, is_presumed }
+    }
+
+    fn is_growing(&self) -> bool {
+        matches!(self.job.work, DiskWork::Grow(_))
+    }
+
+    /// The verify of an interrupted run is not made twice.
+    pub(super) fn await_running(&mut self, hosts: &mut DiskHosts<'_>) -> CommandResult<()> {
+        let mut own = self
+            .job
+            .sites
+            .iter()
+            .filter_map(|it| hosts.survey.find(&it.host));
+        if own.any(|host| host.is_verifying(&self.job.resource)) {
+            self.settle(hosts)?;
+        }
+        Ok(())
+    }
+
+    /// Compares the replicas if that is owed, and returns whether it was.
+    pub(super) fn settle(&mut self, hosts: &mut DiskHosts<'_>) -> CommandResult<bool> {
+        let job = self.job;
+        if !self.is_growing() || !(self.is_presumed || hosts.survey.owes_verify(job)) {
+            return Ok(false);
+        }
+        compare_replicas(hosts, job)?;
+        // From here on DRBD's own marks keep the guest from a replica that differs.
+        let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::NoteVerified);
+        do_tasks(hosts, job, &tasks)?;
+        self.is_presumed = false;
+        hosts.refresh(&job.hosts(), false)?;
+        self.check_nothing_differs(&hosts.survey)?;
+        Ok(true)
+    }
+
+    pub(super) fn check_nothing_differs(&self, survey: &Survey) -> CommandResult<()> {
+        let resource = &self.job.resource;
+        let hosts = self.job.sites.iter().filter_map(|it| survey.find(&it.host));
+        let mut peers = hosts
+            .filter_map(|it| it.replica(resource))
+            .flat_map(|it| &it.peers);
+        if self.is_growing() && peers.any(|peer| peer.differing_kib() > 0) {
+            let text = msg!("The replicas of {} differ.", resource);
+            return Err(failed(text).with_advice(OwnCommand::StatusOfFleet.as_see()));
+        }
+        Ok(())
+    }
+}
+
+/// Begins a verify unless one runs, and waits for its end.
+fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
+    let (context, resource) = (hosts.context, &job.resource);
+    let Some(site) = job.sites.iter().find(|site| site.has_disks()) else {
+        return Ok(());
+    };
+    let as_failure = |why| Failure::of_note(Exit::Failed, why);
+    if !hosts
+        .survey
+        .host(&site.host)
+        .map_err(as_failure)?
+        .is_verifying(resource)
+    {
+        do_tasks(hosts, job, &[(site.host.clone(), DiskStep::Verify)]).map_err(cannot_compare)?;
+    }
+    context.out(msg!("Comparing the replicas of {} ...", resource));
+    raise_resync_rate(hosts, job);
+    let size = hosts.survey.device_size([site], site.volumes[0].number);
+    let mut progress = DiskProgress::new(context, resource, msg!("verify"));
+    let began = context.system.clock();
+    loop {
+        fail_if_interrupted(context)?;
+        hosts.refresh(&job.hosts(), false)?;
+        let host = hosts.survey.host(&site.host).map_err(as_failure)?;
+        let Some(replica) = host.replica(resource).filter(|it| it.is_connected()) else {
+            return Err(as_failure(host.state_as_obstacle(resource)));
+        };
+        if !host.is_verifying(resource) {
+            return Ok(());
+        }
+        let volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
+        if let (Some(done), Some(size)) = (volumes.filter_map(|it| it.sync_progress).min(), size) {
+            let done = u64::from(done).min(ALL_DONE);
+            progress.show(done, ALL_DONE, size.0 / ALL_DONE * (ALL_DONE - done));
+        }
+        context.sleep(pause_since(context, began));
+    }
+}
+
+fn cannot_compare(failure: Failure) -> Failure {
+    let text = msg!("The replicas could not be compared: {}", failure.text());
+    let advice =
+        msg!("If drbd.conf has no verify-alg, set one on each host, and run drbdadm adjust.");
+    failed(msg!("{}\n{}", text, advice))
+}

@@ -1,0 +1,109 @@
+//! Stores whether the replicas of a disk have to be compared after `disk grow`.
+//!
+//! If DRBD attaches a volume that was extended, drbd-utils move its metadata. That shifts the
+//! bitmap, so the next resync may miss blocks. Nobody tells us of an attach, so the file has what
+//! one would change: the id of the boot, and drbd-utils' note of the volume's size.
+
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::inventory::{HostProblem, UnfinishedDisk};
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::verify_is_owed;
+use crate::host::store::disk_jobs;
+use crate::msg;
+use crate::system::System;
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::path::Path;
+
+const FOLDER: &str = "/var/lib/xen-migrate/growing";
+
+#[derive(Serialize, Deserialize)]
+struct GrowingDisk {
+    /// The command that ends the growing.
+    command: String,
+    minor: u32,
+    /// `None`: the verify is owed, whatever is seen now.
+    seen: Option<SignsOfAttach>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct SignsOfAttach {
+    boot: String,
+    size_note: String,
+}
+
+impl SignsOfAttach {
+    fn read(system: &dyn System, minor: u32) -> SignsOfAttach {
+        let text = |path: &str| {
+            let bytes = system.read(Path::new(path)).unwrap_or_default();
+            String::from_utf8_lossy(&bytes).into_owned()
+        };
+        SignsOfAttach {
+            boot: text("/proc/sys/kernel/random/boot_id"),
+            size_note: text(&format!("/var/lib/drbd/drbd-minor-{minor}.lkbd")),
+        }
+    }
+}
+
+fn path(resource: &ResourceName) -> String {
+    format!("{FOLDER}/{resource}.json")
+}
+
+pub(crate) fn is_growing(system: &dyn System, resource: &ResourceName) -> bool {
+    system.access(Path::new(&path(resource))).is_ok()
+}
+
+/// The command that makes the verify, if one is owed. With a damaged file it is.
+pub(crate) fn owed_verify(system: &dyn System, resource: &ResourceName) -> Option<String> {
+    let bytes = match system.read(Path::new(&path(resource))) {
+        Err(why) if why.kind() == ErrorKind::NotFound => return None,
+        bytes => bytes.unwrap_or_default(),
+    };
+    let Ok(disk) = serde_json::from_slice::<GrowingDisk>(&bytes) else {
+        return Some(OwnCommand::Disks.to_string());
+    };
+    (disk.seen != Some(SignsOfAttach::read(system, disk.minor))).then_some(disk.command)
+}
+
+/// Saves that a verify is owed, or else that the next attach will make it so.
+pub(crate) fn save(
+    system: &dyn System,
+    resource: &ResourceName,
+    minor: u32,
+    command: String,
+    is_owed: bool,
+) -> Result<(), Message> {
+    let disk = GrowingDisk {
+        command,
+        minor,
+        seen: (!is_owed).then(|| SignsOfAttach::read(system, minor)),
+    };
+    let saved = system.replace(Path::new(&path(resource)), &serde_json::to_vec(&disk)?);
+    saved.map_err(|why| msg!("{}: {}", path(resource), why))
+}
+
+pub(crate) fn remove(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+    if !is_growing(system, resource) {
+        return Ok(());
+    }
+    let removed = system.remove(Path::new(&path(resource)));
+    removed.map_err(|why| msg!("{}: {}", path(resource), why))
+}
+
+/// The owed verifies that have outlived their job.
+pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
+    let mut problems = Vec::new();
+    for file in system.list(Path::new(FOLDER)).unwrap_or_default() {
+        let Some(Ok(resource)) = file.strip_suffix(".json").map(str::parse::<ResourceName>) else {
+            continue;
+        };
+        let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
+        if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
+            let advice = Some(Advice::Fix(command));
+            problems.push(HostProblem::new(verify_is_owed(&resource), advice));
+        }
+    }
+    problems
+}
