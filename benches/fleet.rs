@@ -287,6 +287,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         other_paths: vec![],
     };
     Inventory {
+        last_primaries: Default::default(),
         accepts_commands: false,
         notifier: None,
         cluster: None,
