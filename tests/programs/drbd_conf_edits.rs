@@ -1,5 +1,6 @@
 //! `disk` edits many forms of a resource's file on simulated hosts, and the real `drbdadm` reads
 //! what it has written.
+#![allow(clippy::disallowed_methods)] // It starts the real `drbdadm`.
 
 use sim::Lab;
 use sim::script::{perform, set_up};
