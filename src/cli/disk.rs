@@ -11,14 +11,15 @@ use std::net::IpAddr;
 pub(crate) const DISK_HELP: &str = "\
 A disk is a DRBD resource on LVM volumes. These commands work on any host, over
 root's own ssh. Each shows its plan and asks. If it is interrupted, type it
-again. No volume is ever deleted.
+again, or give it up with cancel. No volume is ever deleted.
 
 Examples:
   xen-migrate disk
   xen-migrate disk add web --size 10G --on dom0-alpha,dom0-beta
   xen-migrate disk grow web --size 20G
   xen-migrate disk move ALL --from dom0-beta --to dom0-gamma
-  xen-migrate disk rebuild web --on dom0-beta";
+  xen-migrate disk rebuild web --on dom0-beta
+  xen-migrate disk remove web";
 
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_subcommand = true)]
@@ -51,17 +52,20 @@ pub enum DiskVerb {
         #[command(flatten)]
         consent: DiskConsent,
     },
-    /// Move a standby's replica to another host
+    /// Move replicas from a host that does not run their domUs
     Move {
-        /// The DRBD resource, or ALL for those of that host
+        /// The DRBD resource, a domU for its disks, or ALL for those of that host
         #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
         which: DiskArgument,
         /// The host that gives up its replica; it may count as dead
         #[arg(long, value_name = "HOST", value_parser = host)]
         from: HostName,
-        /// The host that gets a new replica
+        /// The host that gets a new replica, if not the one with the most room
         #[arg(long, value_name = "HOST", value_parser = host)]
-        to: HostName,
+        to: Option<HostName>,
+        /// Give up the replica although its data may be the newest
+        #[arg(long, hide_short_help = true)]
+        accept_old_data: bool,
         #[command(flatten)]
         place: ReplicaPlace,
         #[command(flatten)]
@@ -69,12 +73,28 @@ pub enum DiskVerb {
     },
     /// Make a replica anew, after its disk or its host was replaced
     Rebuild {
-        /// The DRBD resource, or ALL for those of that host
+        /// The DRBD resource, a domU for its disks, or ALL for those of that host
         #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
         which: DiskArgument,
         /// The host that gets a new replica
         #[arg(long, value_name = "HOST", value_parser = host)]
         on: HostName,
+        #[command(flatten)]
+        consent: DiskConsent,
+    },
+    /// Give up a command that is not finished
+    Cancel {
+        /// The DRBD resource, a domU for its disks, or ALL
+        #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
+        which: DiskArgument,
+        #[command(flatten)]
+        consent: DiskConsent,
+    },
+    /// Take a disk that no domU uses out of DRBD
+    Remove {
+        /// The DRBD resource
+        #[arg(value_name = "NAME", value_parser = resource)]
+        name: ResourceName,
         #[command(flatten)]
         consent: DiskConsent,
     },

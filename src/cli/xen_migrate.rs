@@ -309,7 +309,7 @@ pub enum XenMigrateVerb {
         after_help = SETUP_HELP
     )]
     Setup(SetupArgs),
-    /// List, add, grow, move or rebuild the disks of domUs
+    /// List, add, grow, move, rebuild or remove the disks of domUs
     #[command(after_help = DISK_HELP)]
     Disk(DiskArgs),
 }
@@ -474,6 +474,9 @@ pub struct SetupArgs {
         hide_short_help = true
     )]
     pub no_qdevice: bool,
+    /// With ALL and --install: drop the retired hosts without asking
+    #[arg(long, requires = "install", hide_short_help = true)]
+    pub yes: bool,
     /// With ALL: remove that cluster
     #[arg(long, conflicts_with = "cluster", hide_short_help = true)]
     pub no_cluster: bool,

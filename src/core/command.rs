@@ -2,7 +2,7 @@
 //!
 //! The `Display` of [`OwnCommand`] has the exact words of each.
 
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use std::fmt;
 
 /// The value of `--reason` in printed commands, for the operator to replace.
@@ -36,6 +36,16 @@ pub(crate) enum OwnCommand<'a> {
     CheckSync,
     CheckSyncDomu(&'a DomuName),
     ReplaceConfig(&'a DomuName),
+
+    // Changing disks.
+    /// The name is that of a disk, of a domU, or `ALL`.
+    MoveDisk {
+        name: &'a str,
+        from: &'a HostName,
+        to: Option<&'a HostName>,
+    },
+    CancelDiskJob(&'a ResourceName),
+    RemoveDisk(&'a ResourceName),
 
     // Starting and stopping.
     /// `xen-migrate start`, which also takes back a `stop`.
@@ -120,6 +130,12 @@ impl fmt::Display for OwnCommand<'_> {
         match self {
             OwnCommand::Check => write!(f, "xen-migrate check"),
             OwnCommand::Disks => write!(f, "xen-migrate disk"),
+            OwnCommand::MoveDisk { name, from, to } => {
+                write!(f, "xen-migrate disk move {name} --from {from}")?;
+                write_each(f, "--to", to.as_slice())
+            }
+            OwnCommand::CancelDiskJob(name) => write!(f, "xen-migrate disk cancel {name}"),
+            OwnCommand::RemoveDisk(name) => write!(f, "xen-migrate disk remove {name}"),
             OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
             OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
             OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),

@@ -9,6 +9,9 @@
 //! `SPECULATION_CONTROLS` cannot run the domU ([`Cpuid::mismatch`]). One that lacks `MITIGATIONS`
 //! runs it less safely ([`Cpuid::missing_mitigations`]).
 
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName};
+use crate::msg;
 use serde::{Deserialize, Serialize};
 
 /// The results of the instruction CPUID: those that a domU sees, or the most that a host can offer.
@@ -250,6 +253,52 @@ fn is_compared(leaf: &Leaf) -> bool {
             .chain(SPECULATION_CONTROLS)
             .chain(MITIGATIONS)
             .any(|features| features.leaf == leaf.leaf && features.subleaf == leaf.subleaf)
+}
+
+/// How many missing CPU features a message names.
+const MAX_FEATURES: usize = 6;
+
+impl CpuMismatch {
+    pub(crate) fn describe(&self, domu: &DomuName, to: &HostName) -> Message {
+        match self {
+            CpuMismatch::Vendor {
+                domu: domu_vendor,
+                host: target_vendor,
+            } => {
+                msg!(
+                    "{} booted on a CPU of {}, {} has {}",
+                    domu,
+                    domu_vendor,
+                    to,
+                    target_vendor
+                )
+            }
+            CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => {
+                let names = abridged_list(names);
+                msg!(
+                    "the CPU of {} lacks what {} booted with: {}",
+                    to,
+                    domu,
+                    names
+                )
+            }
+            CpuMismatch::HighestLeaf => {
+                msg!(
+                    "the CPU of {} is older than the one that {} booted on",
+                    to,
+                    domu
+                )
+            }
+        }
+    }
+}
+
+pub(crate) fn abridged_list(names: &[&str]) -> String {
+    if names.len() > MAX_FEATURES {
+        format!("{}, ...", names[..MAX_FEATURES].join(", "))
+    } else {
+        names.join(", ")
+    }
 }
 
 impl HostCpuid {

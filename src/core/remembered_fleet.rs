@@ -234,14 +234,24 @@ impl RememberedFleet {
     }
 
     pub(crate) fn forget_domu(&mut self, domu: &DomuName) {
-        for record in self
-            .0
-            .values_mut()
-            .filter(|record| record.domus.contains(domu))
-        {
-            record.domus.retain(|other| other != domu);
-            record.serial = record.serial.saturating_add(1);
+        for host in self.hosts_with(domu) {
+            self.forget_domu_on(&host, domu);
         }
+    }
+
+    pub(crate) fn forget_domu_on(&mut self, host: &HostName, domu: &DomuName) {
+        for (name, record) in &mut self.0 {
+            if name.same_host(host) && record.domus.contains(domu) {
+                record.domus.retain(|other| other != domu);
+                record.serial = record.serial.saturating_add(1);
+            }
+        }
+    }
+
+    /// The hosts that were last seen with the domU.
+    pub(crate) fn hosts_with(&self, domu: &DomuName) -> Vec<HostName> {
+        let records = self.0.iter().filter(|(_, it)| it.domus.contains(domu));
+        records.map(|(host, _)| host.clone()).collect()
     }
 
     /// A host that was last seen with a domU of this name.

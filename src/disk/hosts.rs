@@ -21,6 +21,8 @@ const MAX_HOSTS: usize = 100;
 pub(super) struct DiskHosts<'a> {
     pub context: Context<'a>,
     pub survey: Survey,
+    /// The command needs all that the hosts have of their domUs.
+    with_records: bool,
     /// For each other host that has answered, with the path of its `xen-migrate`.
     logins: Vec<(HostName, RootLogin<'a>, String)>,
 }
@@ -31,8 +33,12 @@ impl<'a> DiskHosts<'a> {
         context: Context<'a>,
         named: &[HostName],
         program: Option<&String>,
+        with_records: bool,
     ) -> CommandResult<Self> {
-        let order = DiskOrder::Inspect { with_domus: true };
+        let order = DiskOrder::Inspect {
+            with_domus: true,
+            with_records,
+        };
         let here = facts_in(serve::perform(context, &order)).map_err(failed)?;
         let mut names = vec![here.host.clone()];
         for name in named.iter().chain(&here.peers) {
@@ -41,6 +47,7 @@ impl<'a> DiskHosts<'a> {
         let mut hosts = DiskHosts {
             context,
             survey: Survey::default(),
+            with_records,
             logins: Vec::new(),
         };
         hosts.survey.hosts.push(here);
@@ -154,7 +161,10 @@ impl<'a> DiskHosts<'a> {
 
     /// Inspects these hosts again. One that no longer answers is missing from then on.
     pub(super) fn refresh(&mut self, hosts: &[HostName], with_domus: bool) -> CommandResult<()> {
-        let order = DiskOrder::Inspect { with_domus };
+        let order = DiskOrder::Inspect {
+            with_domus,
+            with_records: with_domus && self.with_records,
+        };
         let mut others = Vec::new();
         let mut calls = Vec::new();
         for host in hosts {
@@ -195,6 +205,8 @@ impl<'a> DiskHosts<'a> {
         if !has_domus {
             known.configs = earlier.configs;
             known.kept_domus = earlier.kept_domus;
+            known.domus = earlier.domus;
+            known.data_of_disks = earlier.data_of_disks;
         }
     }
 }

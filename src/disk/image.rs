@@ -94,7 +94,11 @@ fn other_format(head: &[u8]) -> Option<&'static str> {
 
 /// Internal metadata has its superblock in the last whole 4 KiB. The flags are at byte 56 of that,
 /// and the magic number follows them. `drbdmeta` would need a minor that is free.
-fn is_inconsistent_replica(system: &dyn System, path: &str, size: Size) -> Result<bool, Message> {
+pub(super) fn is_inconsistent_replica(
+    system: &dyn System,
+    path: &str,
+    size: Size,
+) -> Result<bool, Message> {
     const CONSISTENT: u32 = 1;
     let Some(block) = (size.0 / 4096).checked_sub(1) else {
         return Ok(false);

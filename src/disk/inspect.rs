@@ -1,9 +1,10 @@
 //! Reads the [`HostDisks`] of this host. What cannot be read is an error, and never an empty list.
 
 use super::steps::{promotion_mark, query};
-use super::{COMMAND_LOCK, fill, lvm};
+use super::{COMMAND_LOCK, fill, image, lvm};
+use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::disk::edit::FileText;
-use crate::core::disk::survey::{DRBD_CONF, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
+use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::disk::volume::VolumeName;
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
 use crate::core::drbd::layout::ConfLayout;
@@ -19,6 +20,7 @@ use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::placement::replica_move;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lock, former_replicas, growing_disks, remembered_fleet, status_file,
 };
@@ -29,7 +31,11 @@ use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisks, Message> {
+pub(super) fn inspect(
+    context: Context<'_>,
+    with_domus: bool,
+    with_records: bool,
+) -> Result<HostDisks, Message> {
     let system = context.system;
     let us = hostname::host(system)?;
     // This comes first, because it also loads the module.
@@ -78,6 +84,9 @@ pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisk
         configs: Vec::new(),
         paths_in_use: Vec::new(),
         kept_domus: Vec::new(),
+        domus: None,
+        data_of_disks: None,
+        inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
         jobs: disk_jobs::read_all(system),
         running_command: system
@@ -89,9 +98,12 @@ pub(super) fn inspect(context: Context<'_>, with_domus: bool) -> Result<HostDisk
     host.last_fills = fill::last_fills(system, &host.jobs);
     add_files(system, &mut host)?;
     add_metadata(system, &mut host);
-    // A tiebreaker need not have Xen.
+    host.inconsistent_volumes = inconsistent_volumes(system, &host);
     if with_domus && host.configured.iter().any(|it| !it.has_no_disk_at_all()) {
-        add_domus(context, &mut host)?;
+        add_domus(context, &mut host, with_records)?;
+    } else if with_records {
+        // A tiebreaker need not have Xen, nor a host that has no resource.
+        let _ = add_domus(context, &mut host, with_records);
     }
     let of_jobs = host.jobs.iter().flat_map(|job| &job.domus);
     let domus = host
@@ -151,7 +163,10 @@ fn known_hosts(system: &dyn System, host: &HostDisks) -> Vec<HostName> {
     let mut hosts = Vec::from_iter(host.own_layouts().flat_map(|layout| layout.hosts()));
     hosts.extend(host.jobs.iter().flat_map(|job| job.hosts()));
     hosts.extend(remembered_fleet::read(system).other_hosts(&host.host));
-    hosts.extend(host.former_replicas.iter().map(|it| it.host.clone()));
+    for record in host.former_replicas.iter().filter(|it| !it.is_retired) {
+        hosts.push(record.host.clone());
+        hosts.extend(record.now_on.clone());
+    }
     hosts.extend(
         cluster_status::our_config(system)
             .iter()
@@ -245,9 +260,18 @@ pub(super) fn was_never_written(system: &dyn System, resource: &ResourceName) ->
     u64::from_str_radix(current, 16).is_ok_and(|uuid| uuid & !ROLE_BIT == JUST_CREATED)
 }
 
-fn add_domus(context: Context<'_>, host: &mut HostDisks) -> Result<(), Message> {
+fn add_domus(
+    context: Context<'_>,
+    host: &mut HostDisks,
+    with_records: bool,
+) -> Result<(), Message> {
     let system = context.system;
     let state = host_state(system, context.toolstack)?;
+    if with_records {
+        let of_jobs = host.jobs.iter().flat_map(|job| job.domus.clone());
+        host.domus = Some(replica_move::records(system, &state, of_jobs)?);
+        host.data_of_disks = Some(data_of_disks(system, &state.drbd, host));
+    }
     host.configs = state.all_configs(system).to_vec();
     host.kept_domus
         .extend(state.table.entries.iter().map(|it| it.domu.clone()));
@@ -271,6 +295,44 @@ fn add_domus(context: Context<'_>, host: &mut HostDisks) -> Result<(), Message> 
         }
     }
     Ok(())
+}
+
+fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> DataOfDisks {
+    let mut data = DataOfDisks::default();
+    for dead in drbd.valid_dead_declarations(system, |_| true) {
+        let disks = dead.disks.into_keys();
+        data.declared_dead
+            .extend(disks.map(|name| (name, dead.host.clone())));
+    }
+    if host.is_in_cluster {
+        let notes = cluster_status::attributes(system).ok();
+        for name in host.configured.iter().map(|it| &it.resource) {
+            let is_old = |notes: &NodeAttributes| notes.why_old(&host.host, name).is_some();
+            if notes.as_ref().is_none_or(is_old) {
+                data.noted_as_old.push(name.clone());
+            }
+        }
+    }
+    data
+}
+
+/// One that cannot be read counts as whole.
+fn inconsistent_volumes(system: &dyn System, host: &HostDisks) -> Vec<VolumeName> {
+    let sites = host.jobs.iter().filter_map(|job| job.leaving_site());
+    let own = sites.filter(|site| site.host == host.host);
+    let leaving = Vec::from_iter(own.flat_map(|site| &site.volumes));
+    let mut names = Vec::new();
+    for volume in host.volumes.iter().filter(|it| !it.is_open) {
+        let name = &volume.name;
+        let mut paths = leaving.iter().map(|it| VolumeName::of_path(&it.disk));
+        let is_left = volume.abandoning_job().is_some() && !volume.is_incomplete();
+        if (is_left || paths.any(|it| it.as_ref() == Some(name)))
+            && image::is_inconsistent_replica(system, &name.path(), volume.size) == Ok(true)
+        {
+            names.push(name.clone());
+        }
+    }
+    names
 }
 
 pub(super) fn busy_domus<'a>(

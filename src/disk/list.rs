@@ -4,7 +4,8 @@ use super::hosts::DiskHosts;
 use super::output::print_left_volumes;
 use crate::cli::disk::DiskArgs;
 use crate::core::advice::Advice;
-use crate::core::disk::listing::{DiskListing, ListedDisk, volumes_in_reserve};
+use crate::core::disk::left_volumes::ReserveVolume;
+use crate::core::disk::listing::{DiskListing, ListedDisk};
 use crate::core::disk::resync::Pace;
 use crate::core::drbd::Disk;
 use crate::core::exit::{CommandResult, Exit, failed};
@@ -18,18 +19,15 @@ use std::time::Duration;
 const MEASURING_TIME: Duration = Duration::from_secs(3);
 
 pub(super) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
-    let mut hosts = DiskHosts::find(context, &[], args.program.as_ref())?;
+    let mut hosts = DiskHosts::find(context, &[], args.program.as_ref(), false)?;
     let listing = listing_with_paces(&mut hosts)?;
-    let survey = hosts.survey;
     if args.json {
         let text = serde_json::to_string_pretty(&listing).map_err(failed)?;
         context.console.say(To::Machine, &text);
     } else {
         print(context, &listing);
-        for host in &survey.hosts {
-            for volume in volumes_in_reserve(host) {
-                context.out(msg!("{} on {} has the data from before the move. If no newer copy is left, restore it with disk add --image.", volume.path(), host.host));
-            }
+        for ReserveVolume { host, volume } in &listing.left.in_reserve {
+            context.out(msg!("{} on {} has the data from before the move. If no newer copy is left, restore it with disk add --image.", volume, host));
         }
     }
     Ok(if listing.unreachable.is_empty() {
@@ -109,10 +107,10 @@ fn print(context: Context<'_>, listing: &DiskListing) {
     console.say(To::Out, "");
     console.print_table(&rows, colors, false);
 
-    if !listing.left_behind.is_empty() || !listing.unfinished.is_empty() {
+    if !listing.left.left_behind.is_empty() || !listing.unfinished.is_empty() {
         console.say(To::Out, "");
     }
-    print_left_volumes(context, &listing.left_behind);
+    print_left_volumes(context, &listing.left.left_behind);
     for command in &listing.unfinished {
         let again = Advice::If(msg!("it was interrupted"), command.clone());
         context.out(msg!("A command is not finished.\n  {}", again.to_message()));

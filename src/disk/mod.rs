@@ -1,4 +1,4 @@
-//! `xen-migrate disk`: lists, adds, grows, moves and rebuilds the disks of domUs.
+//! `xen-migrate disk`: lists, adds, grows, moves, rebuilds and removes the disks of domUs.
 //! [`crate::core::disk`] decides.
 //!
 //! The host on which it is typed drives the work ([`hosts`], [`work`]). Each host, this one too,
@@ -10,6 +10,7 @@ mod image;
 mod inspect;
 mod list;
 mod lvm;
+mod old_hosts;
 mod output;
 mod progress;
 mod rehearsal;
@@ -17,10 +18,12 @@ mod request;
 mod resync_rate;
 mod serve;
 mod steps;
+mod take_out;
+mod trial;
 mod verify;
 mod work;
 
-use crate::cli::disk::{DiskArgs, DiskVerb};
+use crate::cli::disk::{DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::ToMessage;
@@ -57,22 +60,33 @@ fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResu
         Err(LockError::Held(holder)) => return Err(unchanged(other_command(&us, &holder.purpose))),
         lock => lock.map_err(failed)?,
     };
-    let mut hosts = DiskHosts::find(context, &named_hosts, args.program.as_ref())?;
-    let plan = checked_plan(&hosts, verb).map_err(unchanged)?;
-
-    output::print_plan(context, &plan, &hosts.survey);
+    let with_records = !matches!(verb, DiskVerb::Add(_) | DiskVerb::Grow { .. });
+    let mut hosts = DiskHosts::find(context, &named_hosts, args.program.as_ref(), with_records)?;
+    for host in &hosts.survey.hosts[1..] {
+        if let Some(command) = &host.running_command {
+            return Err(unchanged(other_command(&host.host, command)));
+        }
+    }
     let consent = request::consent(verb);
+    match verb {
+        DiskVerb::Cancel { which, .. } => take_out::cancel(&mut hosts, which.0.as_ref(), consent),
+        DiskVerb::Remove { name, .. } => take_out::remove(&mut hosts, name, consent),
+        _ => do_jobs(&mut hosts, verb, consent),
+    }
+}
+
+fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> CommandResult {
+    let context = hosts.context;
+    let plan = checked_plan(hosts, verb).map_err(unchanged)?;
+    output::print_plan(context, &plan, &hosts.survey);
+    for warning in trial::warnings(hosts, &plan) {
+        context.warn(warning);
+    }
     if plan.jobs.is_empty() && !plan.skipped.is_empty() {
         return Err(Failure::new(Exit::Refused, msg!("No changes made.")));
-    } else if plan.jobs.is_empty() {
-        context.out(msg!("Nothing to do: that is so already."));
-    } else if consent.dry_run {
-        context.out(msg!("Dry run: no changes made."));
-    } else {
-        if !consent.yes {
-            context.confirm(&msg!("Go ahead? [y/N]"))?;
-        }
-        work::carry_out(&mut hosts, &plan)?;
+    }
+    if is_agreed(context, consent, !plan.jobs.is_empty())? {
+        work::carry_out(hosts, &plan)?;
     }
     Ok(if plan.skipped.is_empty() {
         Exit::Done
@@ -81,12 +95,19 @@ fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResu
     })
 }
 
-fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPlan> {
-    for host in &hosts.survey.hosts[1..] {
-        if let Some(command) = &host.running_command {
-            return Err(other_command(&host.host, command));
-        }
+/// Whether to carry out the plan that has been printed. An answer of no is the error.
+fn is_agreed(context: Context<'_>, consent: DiskConsent, has_work: bool) -> CommandResult<bool> {
+    if !has_work {
+        context.out(msg!("Nothing to do: that is so already."));
+    } else if consent.dry_run {
+        context.out(msg!("Dry run: no changes made."));
+    } else if !consent.yes {
+        context.confirm(&msg!("Go ahead? [y/N]"))?;
     }
+    Ok(has_work && !consent.dry_run)
+}
+
+fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPlan> {
     let request = request::read(verb, hosts)?;
     let run = hosts.context.system.random_below(1 << 32) as u32;
     let plan = plan::plan(&request, &hosts.survey, run)?;

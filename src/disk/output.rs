@@ -4,13 +4,15 @@ use super::steps::COPIES_FOLDER;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::disk::alike::remarks;
+use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview};
+use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
-use crate::core::disk::listing::{LeftVolume, left_volumes};
+use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
-use crate::core::disk::relocate::disks_left_to_move;
 use crate::core::disk::survey::Survey;
+use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{join, unique};
+use crate::core::names::{HostName, join, unique};
 use crate::core::size::Size;
 use crate::host::context::Context;
 use crate::msg;
@@ -18,6 +20,8 @@ use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
 
 pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey) {
+    let moved = Vec::from_iter(plan.jobs.iter().map(|it| &it.job.resource));
+    let mut said_of_domus = Vec::new();
     for planned in &plan.jobs {
         let job = &planned.job;
         context.out(headline(job, survey));
@@ -34,11 +38,28 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
         for remark in remarks(job, survey) {
             context.out(msg!("  {}", remark));
         }
-        print_files(context, planned);
+        print_files(context, &planned.file_changes);
+        if let DiskWork::Move(relocation) = &job.work {
+            for domu in preview(job, relocation, &moved, survey) {
+                for line in lines_about_domu(&domu, &relocation.from.host) {
+                    if !said_of_domus.contains(&line) {
+                        context.out(msg!("  {}", line));
+                        said_of_domus.push(line);
+                    }
+                }
+            }
+        }
+        if let Some(old) = job.leaving_site().filter(|_| job.accepts_old_data()) {
+            context.out(msg!(
+                "  What only {} has of {} is lost.",
+                old.host,
+                job.resource
+            ));
+        }
         if let DiskWork::Grow(size) = job.work {
             print_risks_of_growing(context, job, size, survey);
         }
-        if matches!(job.work, DiskWork::Move(_))
+        if matches!(&job.work, DiskWork::Move(it) if !it.is_cleanup)
             && job.staying_sites().filter(|it| it.has_disks()).count() == 1
         {
             context.out(msg!(
@@ -54,12 +75,51 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             COPIES_FOLDER
         ));
     }
+    for host in &plan.unseen_hosts {
+        context.warn(msg!(
+            "Warning: {} does not answer, so it may have the same name, minor or port.",
+            host
+        ));
+    }
     for (resource, why) in &plan.skipped {
         let what = msg!("{} is left out: {}", resource, why.what);
         context
             .console
             .print_with_advice(To::Err, &what, &why.advice, ADVICE_INDENT);
     }
+}
+
+fn lines_about_domu(preview: &DomuPreview<'_>, from: &HostName) -> Vec<Message> {
+    let domu = preview.domu;
+    let mut lines = Vec::new();
+    match (&preview.tasks, preview.new_home) {
+        (Err(why), _) => lines.push(msg!("Warning: {}", why.to_message())),
+        (Ok(_), Some(home)) => lines.push(msg!("{} becomes the home of {}.", home, domu)),
+        (Ok(_), None) => {}
+    }
+    for (host, step) in preview.tasks.iter().flatten() {
+        match step {
+            DiskStep::WriteTable(_) if host == from => {
+                lines.push(msg!("{}: remove the entry of {}", host, domu))
+            }
+            DiskStep::WriteTable(_) => lines.push(msg!("{}: add the entry of {}", host, domu)),
+            DiskStep::WriteRecord(_, MoveWrite::SetAside(path)) => {
+                lines.push(msg!("{}: remove {}", host, path))
+            }
+            DiskStep::WriteRecord(_, MoveWrite::Config { path, replaces, .. }) => {
+                lines.push(match replaces {
+                    Some(old) => msg!("{}: move {} to {}", host, old, path),
+                    None => msg!("{}: create {}", host, path),
+                })
+            }
+            _ => {}
+        }
+    }
+    if !preview.disks_left.is_empty() {
+        let left = join(&preview.disks_left, ", ");
+        lines.push(msg!("These disks of {} stay on {}: {}", domu, from, left));
+    }
+    lines
 }
 
 fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, survey: &Survey) {
@@ -152,8 +212,8 @@ fn print_volumes(context: Context<'_>, planned: &PlannedJob) {
 }
 
 /// A change that is the same on several hosts is shown once.
-fn print_files(context: Context<'_>, planned: &PlannedJob) {
-    let changes = planned.file_changes.iter();
+pub(super) fn print_files(context: Context<'_>, changes: &[(HostName, FileChange)]) {
+    let changes = changes.iter();
     let shown = Vec::from_iter(changes.map(|(host, it)| (host, (&it.path, it.difference()))));
     for change @ (path, lines) in unique(shown.iter().map(|(_, change)| change)) {
         let hosts = shown
@@ -225,7 +285,7 @@ pub(super) fn print_what_is_left(context: Context<'_>, plan: &DiskPlan, survey: 
         notes
             .extend(missing_setup(job, survey).map(|it| Advice::Then(it.to_string()).to_message()));
     }
-    let mut left = Vec::from_iter(survey.hosts.iter().flat_map(left_volumes));
+    let mut left = LeftVolumes::of(survey).left_behind;
     left.retain(|volume| plan.jobs.iter().any(|it| volume.job_id == Some(it.job.id)));
     print_left_volumes(context, &left);
     for note in unique(notes) {
@@ -252,7 +312,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
             .staying_sites()
             .filter_map(|site| survey.find(&site.host));
         let left = unique(staying.flat_map(|host| disks_left_to_move(domu, to, host)));
-        if !left.is_empty() {
+        if !left.is_empty() && !relocation.is_cleanup {
             notes.push(msg!(
                 "{} can run on neither {} nor {} until these have moved too: {}",
                 domu,
@@ -300,7 +360,12 @@ pub(super) fn print_left_volumes(context: Context<'_>, volumes: &[LeftVolume]) {
     for left in volumes {
         let size = left.bytes.map_or("?".to_string(), |size| size.to_string());
         let what = msg!("Left behind on {}: {} ({})", left.host, left.volume, size);
-        let advice = Advice::If(msg!("you no longer need it"), left.command.clone()).on(&left.host);
+        let condition = if left.may_be_newer {
+            msg!("you do not need its data, which may be the newest")
+        } else {
+            msg!("you no longer need it")
+        };
+        let advice = Advice::If(condition, left.command.clone()).on(&left.host);
         context
             .console
             .print_with_advice(To::Out, &what, &[advice], ADVICE_INDENT);

@@ -20,6 +20,8 @@ pub(super) fn consent(verb: &DiskVerb) -> DiskConsent {
         DiskVerb::Add(DiskAddArgs { consent, .. })
         | DiskVerb::Grow { consent, .. }
         | DiskVerb::Move { consent, .. }
+        | DiskVerb::Cancel { consent, .. }
+        | DiskVerb::Remove { consent, .. }
         | DiskVerb::Rebuild { consent, .. } => *consent,
     }
 }
@@ -33,8 +35,8 @@ pub(super) fn named_hosts(verb: &DiskVerb) -> CommandResult<Vec<HostName>> {
                 "--on needs two or three hosts, with commas between them."
             ));
         }
-        DiskVerb::Grow { .. } => Vec::new(),
-        DiskVerb::Move { from, to, .. } => vec![from.clone(), to.clone()],
+        DiskVerb::Grow { .. } | DiskVerb::Cancel { .. } | DiskVerb::Remove { .. } => Vec::new(),
+        DiskVerb::Move { from, to, .. } => [from].into_iter().chain(to).cloned().collect(),
         DiskVerb::Rebuild { on, .. } => vec![on.clone()],
     };
     for (position, host) in hosts.iter().enumerate() {
@@ -77,7 +79,14 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
         },
         DiskVerb::Move {
             which, from, to, ..
-        } => format!("move {} --from {from} --to {to}", word_of(which)),
+        } => {
+            let to = to
+                .as_ref()
+                .map_or(String::new(), |to| format!(" --to {to}"));
+            format!("move {} --from {from}{to}", word_of(which))
+        }
+        DiskVerb::Cancel { which, .. } => format!("cancel {}", word_of(which)),
+        DiskVerb::Remove { name, .. } => format!("remove {name}"),
         DiskVerb::Rebuild { which, on, .. } => format!("rebuild {} --on {on}", word_of(which)),
     };
     format!("xen-migrate disk {words}{}", choices(verb).options())
@@ -97,25 +106,48 @@ fn choices(verb: &DiskVerb) -> Choices {
             groups: place.vg.clone(),
             addresses: place.address.clone(),
         },
-        DiskVerb::Grow { .. } | DiskVerb::Rebuild { .. } => Choices::default(),
+        _ => Choices::default(),
     }
 }
 
+/// For the commands that become jobs.
 pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<DiskRequest> {
     check_named_hosts(verb, hosts)?;
-    let (resource, wish) = match verb.clone() {
+    let (mut resource, wish) = match verb.clone() {
         DiskVerb::Add(add) => (Some(add.name.clone()), wish_to_add(&add, hosts)?),
         DiskVerb::Grow { name, size, .. } => match size {
             NewSize::Whole(size) => (Some(name), DiskWish::Grow(size)),
             NewSize::More(size) => (Some(name), DiskWish::GrowBy(size)),
         },
         DiskVerb::Move {
-            which, from, to, ..
-        } => (which.0, DiskWish::Move { from, to }),
+            which,
+            from,
+            to,
+            accept_old_data: accepts_old_data,
+            ..
+        } => {
+            let wish = DiskWish::Move {
+                from,
+                to,
+                accepts_old_data,
+            };
+            (which.0, wish)
+        }
         DiskVerb::Rebuild { which, on, .. } => (which.0, DiskWish::Rebuild(on)),
+        DiskVerb::Cancel { .. } | DiskVerb::Remove { .. } => {
+            return Err(refused(DiskAnswer::unexpected()));
+        }
     };
+    let mut disks_of_domu = None;
+    if let (Some(name), DiskWish::Move { .. } | DiskWish::Rebuild(_)) = (&resource, &wish) {
+        let disks = hosts.survey.disks_called(name);
+        if !disks.is_empty() && !disks.contains(name) {
+            (resource, disks_of_domu) = (None, Some(disks));
+        }
+    }
     Ok(DiskRequest {
         resource,
+        disks_of_domu,
         wish,
         choices: choices(verb),
         command: command_line(verb, hosts.us()),

@@ -1,12 +1,14 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
-use super::{fill, image, inspect, rehearsal, resync_rate, steps, verify};
+use super::trial::{self, DomuCpus, Trial};
+use super::{fill, image, inspect, old_hosts, rehearsal, resync_rate, steps, verify};
 use crate::core::disk::checks::check_no_job_clashes;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::message::{Message, ToMessage};
+use crate::core::names::DomuName;
 use crate::core::size::Size;
 use crate::core::stored_note::StoredMessage;
 use crate::host::context::Context;
@@ -17,6 +19,7 @@ use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
 use crate::{msg, standby};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -32,6 +35,8 @@ const STEP_LOCK_WAIT: Duration = Duration::from_secs(120);
 pub(super) enum DiskOrder {
     Inspect {
         with_domus: bool,
+        #[serde(default)]
+        with_records: bool,
     },
     ExamineImage(String),
     /// Check that this host has the address, and reaches the others from it.
@@ -41,10 +46,15 @@ pub(super) enum DiskOrder {
     },
     /// Have LVM and `drbdadm` judge these steps, and change nothing.
     Rehearse(Box<DiskJob>, Vec<DiskStep>),
+    ReadCpus(BTreeSet<DomuName>),
+    /// Tell what these domUs would lack here.
+    Try(Trial),
     Save(Vec<DiskJob>),
-    /// Take back a `Save`, before anything was done.
+    /// End these jobs unfinished.
     Forget(Vec<DiskJob>),
     Steps(Box<DiskJob>, Vec<DiskStep>),
+    /// The steps of `cancel` and `remove`, whose job is not saved.
+    TakeOut(Box<DiskJob>, Vec<DiskStep>),
     /// A new standby needs the configs of its domUs.
     SendLists,
     Finish {
@@ -81,6 +91,8 @@ pub(super) enum DiskAnswer {
         #[serde(default)]
         version: Option<String>,
     },
+    Cpus(DomuCpus),
+    Obstacles(Vec<(DomuName, StoredMessage)>),
     Failed(StoredMessage),
 }
 
@@ -105,12 +117,17 @@ pub(super) fn serve(context: Context<'_>) -> CommandResult {
 pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAnswer, Message> {
     let system = context.system;
     match order {
-        DiskOrder::Inspect { with_domus } => {
-            return Ok(DiskAnswer::Host(Box::new(inspect::inspect(
-                context,
-                *with_domus,
-            )?)));
+        DiskOrder::Inspect {
+            with_domus,
+            with_records,
+        } => {
+            let host = inspect::inspect(context, *with_domus, *with_records)?;
+            return Ok(DiskAnswer::Host(Box::new(host)));
         }
+        DiskOrder::ReadCpus(domus) => {
+            return trial::cpus_here(context, domus).map(DiskAnswer::Cpus);
+        }
+        DiskOrder::Try(domus) => return trial::try_here(context, domus).map(DiskAnswer::Obstacles),
         DiskOrder::ExamineImage(path) => {
             let image = image::examine(system, path)?;
             return Ok(DiskAnswer::Image {
@@ -131,9 +148,9 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
                 end_job(system, job)?;
             }
         }
-        DiskOrder::Steps(job, steps) => {
+        DiskOrder::Steps(job, steps) | DiskOrder::TakeOut(job, steps) => {
             let _lock = brief_lock(system, STEP_LOCK, &job.command, STEP_LOCK_WAIT)?;
-            if !is_saved(system, job) {
+            if matches!(order, DiskOrder::Steps(..)) && !is_saved(system, job) {
                 return Err(msg!(
                     "another command has taken over the work on {}",
                     job.resource
@@ -183,7 +200,7 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
             }
         }
         (DiskWork::Move(_), Some(_)) => {
-            steps::remember_old_hosts(system, job, !has_old_host_left)?;
+            old_hosts::remember(system, job, !has_old_host_left)?;
             // The new standby needs the domU's config.
             standby::send::sync_after_command(context);
         }

@@ -2,21 +2,21 @@
 //! step that could lose data looks again.
 
 use super::inspect::{busy_domus, device_size, metadata_format, read_drbd, was_never_written};
-use super::{fill, lvm, resync_rate, verify};
+use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::disk::edit::{FileChange, FileText};
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::survey::busy_domu;
 use crate::core::disk::volume::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
-use crate::core::former_replica::{FormerReplica, last_move_number};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::size::Size;
 use crate::drbd::{self, DrbdFailureKind};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
-use crate::host::store::{former_replicas, growing_disks};
+use crate::host::placement::replica_move;
+use crate::host::store::growing_disks;
 use crate::msg;
 use crate::peer::printable;
 use crate::system::{Call, Output, System, shortened};
@@ -50,18 +50,25 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
         DiskStep::WriteConf(change) => {
-            remember_old_hosts(system, job, true)?;
+            old_hosts::remember(system, job, true)?;
             here.write_conf(change)
         }
         DiskStep::WriteTable(change) => here.write_file(change),
+        DiskStep::WriteRecord(domu, write) => {
+            let keep = |path: &str, text: &[u8]| here.keep_copy(path, text);
+            replica_move::save(system, &here.us, domu, write, keep)
+        }
         DiskStep::Leave(change) => here.leave(change.as_ref()),
-        DiskStep::DropPeer(peer) => match drbd::major_version(system)? {
-            Some(DrbdVersion::V9) => here.run(
-                "drbdadm",
-                &["del-peer", &format!("{}:{peer}", job.resource)],
-            ),
-            _ => here.run("drbdadm", &["disconnect", job.resource.as_str()]),
-        },
+        DiskStep::DropPeer(peer) => {
+            old_hosts::remember(system, job, true)?;
+            match drbd::major_version(system)? {
+                Some(DrbdVersion::V9) => here.run(
+                    "drbdadm",
+                    &["del-peer", &format!("{}:{peer}", job.resource)],
+                ),
+                _ => here.run("drbdadm", &["disconnect", job.resource.as_str()]),
+            }
+        }
         DiskStep::Adjust => here.run("drbdadm", &["adjust", job.resource.as_str()]),
         DiskStep::DeclareEqual => {
             here.check_all_disks_are_new()?;
@@ -94,39 +101,6 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),
     }
-}
-
-/// Saves the hosts that the resource has left, which drbd.conf no longer names.
-pub(super) fn remember_old_hosts(
-    system: &dyn System,
-    job: &DiskJob,
-    has_old_copy: bool,
-) -> Result<(), Message> {
-    let is_new = job
-        .site(&hostname::host(system)?)
-        .is_some_and(|own| job.is_new(own));
-    if is_new {
-        for earlier in job.former_replicas.clone() {
-            former_replicas::save(
-                system,
-                FormerReplica {
-                    needs_outdating: false,
-                    ..earlier
-                },
-            )?;
-        }
-    }
-    let Some(old) = job.leaving_site() else {
-        return Ok(());
-    };
-    let former = FormerReplica {
-        resource: job.resource.clone(),
-        host: old.host.clone(),
-        move_number: last_move_number(&job.former_replicas, &job.resource) + 1,
-        has_old_copy,
-        needs_outdating: has_old_copy && !is_new,
-    };
-    former_replicas::save(system, former)
 }
 
 /// A file that exists while a step may have made the resource Primary. A reboot ends both.
@@ -245,15 +219,20 @@ impl JobOnHost<'_> {
             return Err(msg!("{} has just been changed by somebody else", path));
         }
         if !present.is_empty() {
-            let name = path.rsplit('/').next().unwrap_or_default();
-            write(
-                system,
-                &format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id),
-                &present,
-            )?;
+            self.keep_copy(path, &present)?;
         }
         system.log(&format!("disk {}: writing {path}", self.job.resource));
         write(system, path, &change.after.to_bytes())
+    }
+
+    /// A job may change a file twice, or two files of one name.
+    fn keep_copy(&self, path: &str, text: &[u8]) -> Result<(), Message> {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        let mut copy = format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id);
+        while read(self.system, &copy)?.is_some_and(|earlier| earlier != text) {
+            copy.push('+');
+        }
+        write(self.system, &copy, text)
     }
 
     /// Takes the change back unless `drbdadm` reads it as it was meant.
@@ -295,6 +274,7 @@ impl JobOnHost<'_> {
             self.write_conf(change)?;
         }
         self.run("drbdsetup", &["down", self.job.resource.as_str()])?;
+        old_hosts::remember_leaving(self.system, self.job)?;
         growing_disks::remove(self.system, &self.job.resource)
     }
 

@@ -46,65 +46,28 @@ pub(super) fn watch_again(
     Ok(())
 }
 
-/// The verify of one job. Only a growing can owe one.
-pub(super) struct OwedVerify<'a> {
-    job: &'a DiskJob,
-    /// It is owed although no host may say so, because one has an older release.
-    is_presumed: bool,
+/// Carries out [`NextStep::Verify`].
+pub(super) fn settle(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
+    compare_replicas(hosts, job)?;
+    // From here on DRBD's own marks keep the guest from a replica that differs.
+    let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::NoteVerified);
+    do_tasks(hosts, job, &tasks)?;
+    hosts.survey.run_notes.presumed_verifies.remove(&job.id);
+    hosts.refresh(&job.hosts(), false)?;
+    check_nothing_differs(job, &hosts.survey)
 }
 
-impl<'a> OwedVerify<'a> {
-    /// `survey` is from before the job was saved.
-    pub(super) fn of(job: &'a DiskJob, survey: &Survey) -> Self {
-        let is_presumed = survey.has_unwatched_growing(job);
-        OwedVerify { job, is_presumed }
+pub(super) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> CommandResult<()> {
+    let resource = &job.resource;
+    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
+    let mut peers = hosts
+        .filter_map(|it| it.replica(resource))
+        .flat_map(|it| &it.peers);
+    if matches!(job.work, DiskWork::Grow(_)) && peers.any(|peer| peer.differing_kib() > 0) {
+        let text = msg!("The replicas of {} differ.", resource);
+        return Err(failed(text).with_advice(OwnCommand::StatusOfFleet.as_see()));
     }
-
-    fn is_growing(&self) -> bool {
-        matches!(self.job.work, DiskWork::Grow(_))
-    }
-
-    /// The verify of an interrupted run is not made twice.
-    pub(super) fn await_running(&mut self, hosts: &mut DiskHosts<'_>) -> CommandResult<()> {
-        let mut own = self
-            .job
-            .sites
-            .iter()
-            .filter_map(|it| hosts.survey.find(&it.host));
-        if own.any(|host| host.is_verifying(&self.job.resource)) {
-            self.settle(hosts)?;
-        }
-        Ok(())
-    }
-
-    /// Compares the replicas if that is owed, and returns whether it was.
-    pub(super) fn settle(&mut self, hosts: &mut DiskHosts<'_>) -> CommandResult<bool> {
-        let job = self.job;
-        if !self.is_growing() || !(self.is_presumed || hosts.survey.owes_verify(job)) {
-            return Ok(false);
-        }
-        compare_replicas(hosts, job)?;
-        // From here on DRBD's own marks keep the guest from a replica that differs.
-        let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::NoteVerified);
-        do_tasks(hosts, job, &tasks)?;
-        self.is_presumed = false;
-        hosts.refresh(&job.hosts(), false)?;
-        self.check_nothing_differs(&hosts.survey)?;
-        Ok(true)
-    }
-
-    pub(super) fn check_nothing_differs(&self, survey: &Survey) -> CommandResult<()> {
-        let resource = &self.job.resource;
-        let hosts = self.job.sites.iter().filter_map(|it| survey.find(&it.host));
-        let mut peers = hosts
-            .filter_map(|it| it.replica(resource))
-            .flat_map(|it| &it.peers);
-        if self.is_growing() && peers.any(|peer| peer.differing_kib() > 0) {
-            let text = msg!("The replicas of {} differ.", resource);
-            return Err(failed(text).with_advice(OwnCommand::StatusOfFleet.as_see()));
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Begins a verify unless one runs, and waits for its end.

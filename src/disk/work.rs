@@ -4,8 +4,7 @@
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::serve::DiskOrder;
-use super::verify::OwedVerify;
-use super::{output, refused, unchanged};
+use super::{output, refused, unchanged, verify};
 use crate::core::advice::{Advice, Note};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::next_step;
@@ -149,27 +148,25 @@ fn begin_history<'a>(context: Context<'a>, job: &DiskJob) -> Vec<HistoryRecorder
 }
 
 fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> CommandResult<()> {
-    let mut verify = OwedVerify::of(job, &hosts.survey);
+    // The survey is still from before the job was saved.
+    if hosts.survey.has_unwatched_growing(job) {
+        hosts.survey.run_notes.presumed_verifies.insert(job.id);
+    }
     // The question may have been open for long, and so may the jobs before this one.
     hosts.refresh(&job.hosts(), job.leaving_site().is_some())?;
-    verify.await_running(hosts)?;
     let mut done: Vec<Vec<DiskTask>> = Vec::new();
     while let Some(tasks) = await_tasks(hosts, job)? {
-        // The smaller disk is compared sooner, and its standby can still take over meanwhile.
-        if tasks.iter().any(|(_, step)| *step == DiskStep::Resize) && verify.settle(hosts)? {
-            continue;
-        }
         if done.iter().filter(|earlier| **earlier == tasks).count() == MAX_ATTEMPTS {
             let (host, _) = &tasks[0];
             let what = msg!("The last step on {} has no effect on DRBD.", host);
             return Err(failed(what).with_advice(Advice::See("dmesg".to_string()).on(host)));
         }
         do_tasks(hosts, job, &tasks)?;
+        hosts.refresh(&job.hosts(), needs_domus_after(job, &tasks))?;
         done.push(tasks);
-        hosts.refresh(&job.hosts(), false)?;
     }
-    if !verify.settle(hosts)? && is_resumed {
-        verify.check_nothing_differs(&hosts.survey)?;
+    if is_resumed {
+        verify::check_nothing_differs(job, &hosts.survey)?;
     }
 
     let has_old_host_left = job
@@ -220,19 +217,24 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
         let (obstacle, limit) = match next_step(job, &hosts.survey) {
             Ok(NextStep::Done) => return Ok(None),
             Ok(NextStep::Do(tasks)) => return Ok(Some(tasks)),
+            Ok(NextStep::Verify) => {
+                verify::settle(hosts, job)?;
+                last_progress = system.clock();
+                continue;
+            }
+            Ok(NextStep::SendLists) => {
+                for site in job.staying_sites() {
+                    let order = DiskOrder::SendLists;
+                    hosts.order(&site.host, &order).map_err(failed)?;
+                }
+                hosts.survey.run_notes.sent_lists.insert(job.id);
+                continue;
+            }
             Ok(NextStep::Resync { kib_left, percent }) => {
                 progress.show(percent.into(), 100, kib_left << 10);
                 // A new disk has the options in its file.
                 if last_state.is_none() && !matches!(job.work, DiskWork::Add(_)) {
                     raise_resync_rate(hosts, job);
-                }
-                // The command may be interrupted before the resync ends.
-                if last_state.is_none() && job.leaving_site().is_some() {
-                    for site in job.staying_sites() {
-                        hosts
-                            .order(&site.host, &DiskOrder::SendLists)
-                            .map_err(failed)?;
-                    }
                 }
                 if last_state.replace((kib_left, percent)) != Some((kib_left, percent)) {
                     last_progress = system.clock();
@@ -248,8 +250,17 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
             return Err(Failure::of_note(Exit::Failed, obstacle));
         }
         context.sleep(pause_since(context, began));
-        hosts.refresh(&job.hosts(), false)?;
+        let is_move_held_up = limit == OBSTACLE_LIMIT && job.leaving_site().is_some();
+        hosts.refresh(&job.hosts(), is_move_held_up)?;
     }
+}
+
+/// Xen is slow to ask, so the domUs are read again only after steps that change their records.
+fn needs_domus_after(job: &DiskJob, tasks: &[DiskTask]) -> bool {
+    job.leaving_site().is_some()
+        && tasks
+            .iter()
+            .any(|(_, step)| matches!(step, DiskStep::WriteTable(_) | DiskStep::WriteRecord(..)))
 }
 
 pub(super) fn do_tasks(

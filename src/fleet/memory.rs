@@ -14,6 +14,7 @@ use crate::core::xen::Domain;
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
+use crate::host::old_copies;
 use crate::host::peers::Peers;
 use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
@@ -82,6 +83,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
             }
         }
         remember_answers(system, us, &Vec::from_iter(&answers));
+        old_copies::learn_from_answers(system, us, &drbd.conf.resources, &answers);
         next = remembered.hosts_behind(&unanswered, &known);
         known.extend_from_slice(&next);
     }

@@ -5,6 +5,7 @@
 //! * *Old data*: a failover abandons the data generation of the dead host, and keeps a note of it.
 //!   If the survivor's disk is replaced before that host returns, DRBD calls the old data UpToDate
 //!   again. Only the note shows that the writes since the failover are missing.
+//! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
@@ -14,6 +15,7 @@ use crate::core::storage::{DiskKind, DiskSnapshot, MappingFault, all_resources_o
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
+use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::domu_notes;
 use crate::system::System;
@@ -76,6 +78,9 @@ pub(crate) fn old_data_doubt_of(
     file: &ResourceConfig,
     others: &[&DomuSnapshot],
 ) -> Option<DiskDoubt> {
+    if let Some(record) = old_copies::find(system, replica, file) {
+        return Some(DiskDoubt::OldCopy(record));
+    }
     // Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
     let noted_here = domu_notes::read(system, domu).unwrap_or_default().abandoned;
     let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());

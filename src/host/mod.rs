@@ -5,13 +5,15 @@
 //! * `placement` saves where a domU belongs, and `peers` asks the other hosts.
 //! * `context` is what every command is given: the system, the console and the common options.
 //! * `start_facts` collects what the gate needs to know before a start. `disk_doubts`,
-//!   `local_disks` and `outlived_disks` look at the disks of a domU that is to be started.
+//!   `local_disks`, `old_copies` and `outlived_disks` look at the disks of a domU that is to be
+//!   started.
 
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod disk_doubts;
 pub(crate) mod local_disks;
 pub(crate) mod observe;
+pub(crate) mod old_copies;
 pub(crate) mod outlived_disks;
 pub(crate) mod peers;
 pub(crate) mod placement;

@@ -36,6 +36,8 @@ pub enum Answer {
     Running(Vec<DomuName>),
     /// The answer to `Absences`: the answering host's own view of those resources.
     Absences(Vec<SurvivorView>),
+    /// The answer to `Moved`: whether the host still has the resource.
+    OldCopy(bool),
     /// The answer to `Outdate`: the state of the data afterwards.
     Data(DataState),
     /// The answer to `TakeList`. `None`: the answering host takes no lists.

@@ -9,6 +9,7 @@ use super::{Answer, PeerError, PeerFault, RemoteHost};
 use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::fencing::DataState;
+use crate::core::former_replica::MoveNews;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::RequestKind;
@@ -100,6 +101,14 @@ impl RemoteHost<'_> {
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) if error.is_unknown_request() => self.data_state(resource),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Tells the peer that its replica was replaced. Returns whether it still has the resource.
+    pub(crate) fn tell_of_move(&self, news: &MoveNews) -> Result<bool, PeerError> {
+        match self.ask(RequestKind::Moved(news.clone()), 30)? {
+            Answer::OldCopy(has_it) => Ok(has_it),
+            other => Err(self.unexpected(&other)),
         }
     }
 

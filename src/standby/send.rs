@@ -12,6 +12,7 @@ use crate::core::domu_list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, L
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::links;
 use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::former_replica::FormerReplica;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::protocol::hex;
@@ -26,7 +27,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
-use crate::host::store::domu_lists;
+use crate::host::store::{domu_lists, former_replicas};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
@@ -43,7 +44,7 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
-    former::outdate_old_copies(system).map_err(failed)?;
+    former::tell_former_hosts(system).map_err(failed)?;
     let problems = domu_lists::problems(system);
     for problem in &problems {
         if context.console.is_interactive() || !earlier_problems.contains(problem) {
@@ -223,9 +224,13 @@ fn deliver(
 ) -> Result<(), Message> {
     let now = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
+    let moves = former_replicas::read(system);
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
+        transfer
+            .removed_domus
+            .retain(|domu| !is_half_moved(host_state, &moves, host, &own.list.domus[domu]));
         transfer.fleet = fleet.clone();
         // The digest includes this host's name. A standby keeps the list under that name, so the
         // list must be sent again when it changes.
@@ -337,6 +342,29 @@ fn transfer_for(
         // Any other domU is not mentioned, because the host may have its disks.
     }
     transfer
+}
+
+/// Whether `disk move` has taken some disks of the domU from the host, and has left it others. It
+/// keeps the config then, which no other standby can have yet, and cannot start from it.
+fn is_half_moved(
+    host_state: &HostState,
+    moves: &[FormerReplica],
+    host: &HostName,
+    listed: &ListedDomu,
+) -> bool {
+    let is_there = |name: &ResourceName| {
+        let configured = host_state.drbd.configured_resource(name);
+        configured.is_some_and(|it| it.has_host(host))
+    };
+    let has_left = |name: &ResourceName| {
+        let mut all = moves.iter();
+        all.any(|it| it.resource == *name && it.host.same_host(host))
+    };
+    let mut resources = listed.resources.iter();
+    !listed.is_removed
+        && resources.clone().any(is_there)
+        && resources.clone().any(|name| !is_there(name))
+        && resources.all(|name| is_there(name) || has_left(name))
 }
 
 /// Whether drbd.conf gives the host a disk of each resource of the domU. With `floating` peers, any

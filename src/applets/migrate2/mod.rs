@@ -38,6 +38,7 @@ use crate::fleet;
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::observe::{details, hostname, inspect};
+use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
 use crate::host::store::{dead_hosts, migrate_tab, status_file};
 use crate::lifecycle;
@@ -237,6 +238,9 @@ fn answer(
         (RequestKind::Outdate { resource }, Some(peer)) => {
             let state_afterwards = outdate::outdate(system, &resource, peer)?;
             Answer::Data(state_afterwards)
+        }
+        (RequestKind::Moved(news), Some(peer)) => {
+            Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)
         }
         (RequestKind::RunActions { domu, actions }, Some(peer)) => {
             run_actions(context, peer, &domu, &actions)?

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::admit::AdmittedHost;
 use super::cluster;
+use super::retired::Retirement;
 use super::steps::{self, SetupStep, StepReport};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::command::OwnCommand;
@@ -46,6 +47,8 @@ pub(super) struct FoundHost<'a> {
 pub(super) struct FleetSetup<'a> {
     pub context: Context<'a>,
     hosts: Vec<FoundHost<'a>>,
+    /// The hosts that have given up replicas, and that were not found.
+    pub former_hosts: Vec<HostName>,
     pub has_problems: bool,
 }
 
@@ -83,8 +86,9 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     context.out(msg!(
         "With these keys (migrate2 --fleet), root on each host may start, stop, migrate and fail over the domUs of all others."
     ));
+    let mut retirement = Retirement::agree(&setup, args);
     if args.cluster {
-        return cluster::set_up(&mut setup, args);
+        return cluster::set_up(&mut setup, args, &mut retirement);
     }
     let install = OwnCommand::SetupAll;
     if !args.install {
@@ -100,6 +104,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     }
 
     setup.connect(&args.key_type);
+    retirement.drop_keys(&mut setup);
     if setup.has_problems {
         context.err(msg!("Not all hosts are connected."));
         context.err(install.as_fix_if(msg!("that is corrected")).to_message());
@@ -112,13 +117,22 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 impl<'a> FleetSetup<'a> {
     /// `program`: where `xen-migrate` is on all hosts, if that was said.
     pub(super) fn find(context: Context<'a>, program: Option<&String>) -> CommandResult<Self> {
-        let mut setup = FleetSetup {
-            context,
-            hosts: Vec::new(),
-            has_problems: false,
-        };
+        let mut setup = FleetSetup::without_hosts(context);
         setup.find_hosts(program)?;
         Ok(setup)
+    }
+
+    pub(super) fn without_hosts(context: Context<'a>) -> Self {
+        FleetSetup {
+            context,
+            hosts: Vec::new(),
+            former_hosts: Vec::new(),
+            has_problems: false,
+        }
+    }
+
+    pub(super) fn add_host(&mut self, found: FoundHost<'a>) {
+        self.hosts.push(found);
     }
 
     pub(super) fn host_names(&self) -> Vec<HostName> {
@@ -146,7 +160,7 @@ impl<'a> FleetSetup<'a> {
             program: program.cloned().unwrap_or_else(program_here),
         });
 
-        let mut names = report.peers;
+        let (mut names, mut former) = (report.peers, report.former_hosts);
         let mut tried: Vec<HostName> = Vec::new();
         let mut next = 0;
         while let Some(name) = names.get(next).filter(|_| tried.len() < MAX_HOSTS).cloned() {
@@ -161,11 +175,14 @@ impl<'a> FleetSetup<'a> {
                     self.print_problems(&name, &report);
                     self.hosts.push(found);
                     names = unique([names, report.peers].concat());
+                    former.extend(report.former_hosts);
                 }
                 Ok(_) => {}
                 Err(why) => self.print_problem(&name, why),
             }
         }
+        former.retain(|host| !has_host(&names, host) && !has_host(&self.host_names(), host));
+        self.former_hosts = unique(former);
         Ok(())
     }
 
@@ -185,7 +202,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Logs in to a host, and finds its `xen-migrate`.
-    fn describe(
+    pub(super) fn describe(
         &self,
         name: &HostName,
         program: Option<&String>,
@@ -376,6 +393,7 @@ impl<'a> FleetSetup<'a> {
     pub(super) fn on_host(&mut self, position: usize, step: impl Fn() -> SetupStep) -> StepReport {
         let mut alone = FleetSetup {
             hosts: vec![self.hosts.remove(position)],
+            former_hosts: Vec::new(),
             ..*self
         };
         let report = alone.on_each_host(|_| step()).remove(0);

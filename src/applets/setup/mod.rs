@@ -13,6 +13,7 @@ mod all_hosts;
 pub(super) mod cluster;
 mod key;
 mod on_peer;
+mod retired;
 mod steps;
 mod way_back;
 

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::admit::{AdmittedHost, admit};
-use super::key;
+use super::{key, retired};
 use crate::cli::common::Verbosity;
 use crate::core::advice::Note;
 use crate::core::cluster::qdevice::Guest;
@@ -60,6 +60,8 @@ pub(super) enum SetupStep {
     /// The same for a host that has reported `denied_by`, after its lines were mended. Only this
     /// step looks into a denial, because sshd locks out a host that keeps failing.
     TestAgain(Vec<HostName>),
+    /// Drop the keys of these hosts. Releases before 0.7.0 do not know this.
+    Retire(Vec<HostName>),
     /// Ask the switches for these hosts.
     AskSwitches(Vec<HostName>),
     Cluster(ClusterStep),
@@ -75,6 +77,8 @@ impl RootStep for SetupStep {
 pub(super) struct StepReport {
     pub host: Option<HostName>,
     pub peers: Vec<HostName>,
+    /// The hosts from which `disk move` has taken a replica, and that were not dropped.
+    pub former_hosts: Vec<HostName>,
     pub public_key: String,
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
@@ -132,6 +136,9 @@ fn try_step(
             let explains_denials = matches!(step, SetupStep::TestAgain(_));
             test(context, hosts, explains_denials, report)
         }
+        SetupStep::Retire(hosts) => hosts
+            .iter()
+            .try_for_each(|host| retired::drop_here(system, host)),
         SetupStep::AskSwitches(hosts) => {
             report.readiness = Some(cluster::switches::ask_here(system, &us, hosts)?);
             Ok(())
@@ -151,6 +158,7 @@ fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Resu
     for entry in migrate_tab::read(system)?.entries {
         report.peers.extend(entry.hosts);
     }
+    report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
     Ok(())
 }

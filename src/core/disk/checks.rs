@@ -3,6 +3,7 @@
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::terms::ALGORITHMS;
@@ -147,7 +148,10 @@ pub(crate) fn check_no_job_clashes(
 pub(super) fn unfinished(job: &DiskJob) -> Note {
     Note::new(
         msg!("The work on the disk {} is not finished.", job.resource),
-        [Advice::Fix(job.command.clone())],
+        [
+            Advice::Fix(job.command.clone()),
+            OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")),
+        ],
     )
 }
 

@@ -2,6 +2,7 @@
 
 use super::conf_text::{Statement, statements, with_replacements, without_secrets};
 use crate::core::advice::{Advice, Note};
+use crate::core::domu_list::ListedEntry;
 use crate::core::drbd::layout::Site;
 use crate::core::file_error::printable;
 use crate::core::message::Message;
@@ -145,6 +146,36 @@ impl FileText {
         Some(FileText(with_replacements(&self.0, replacements)))
     }
 
+    pub(crate) fn has_faulty_entry(&self, domu: &DomuName) -> bool {
+        let table = migrate_tab::parse(&self.decoded());
+        table.faulty_line(domu).is_some()
+    }
+
+    /// The table with this entry of a domU in place of its present one, or at its end.
+    pub(crate) fn with_entry(&self, domu: &DomuName, entry: Option<&ListedEntry>) -> FileText {
+        let table = migrate_tab::parse(&self.decoded());
+        let mut new_line = entry.map(|entry| {
+            let mut words = vec![domu.to_string(), join(&entry.hosts, ",")];
+            words.extend(entry.options.clone());
+            words.join(" ") + "\n"
+        });
+        let mut text = String::new();
+        for (number, line) in (1..).zip(table.text.lines()) {
+            if table.entry(domu).is_some_and(|it| it.line == number) {
+                text.extend(new_line.take());
+            } else {
+                text += line;
+                text.push('\n');
+            }
+        }
+        text.extend(new_line);
+        // An empty table is taken for an accident.
+        if text.trim().is_empty() {
+            text = format!("# {domu} has moved to another home.\n");
+        }
+        FileText::of_bytes(text.as_bytes())
+    }
+
     /// The table with another host in the entry of a domU. `None` if that does not name `from`.
     pub(crate) fn with_standby(
         &self,
@@ -191,7 +222,7 @@ fn is_mark_of_tool(comment: &str) -> bool {
         || MARKS_WITH_SUBJECT.iter().any(is_said_of_file)
 }
 
-/// The new address and disks of a section `on HOST`. A disk that it inherits is overridden.
+/// The new address, devices and disks of a section `on HOST`. What it inherits is overridden.
 fn section_edits(
     section: &Statement<'_>,
     old: &Site,
@@ -206,32 +237,36 @@ fn section_edits(
     }
     let after = |statement: &Statement<'_>| statement.place.end..statement.place.end;
     for (before, volume) in old.volumes.iter().zip(&new.volumes) {
-        let (disk, number) = (&volume.disk, volume.number.to_string());
-        if *disk == before.disk {
-            continue;
-        }
+        let number = volume.number.to_string();
         let own_section = section
             .inner
             .iter()
             .find(|it| it.word(0) == "volume" && it.word(1) == number);
         let settings = &own_section.unwrap_or(section).inner;
-        let named = settings
-            .iter()
-            .find(|it| it.word(0) == "disk" && it.words.len() == 2);
-        edits.push(match (named, own_section) {
-            (Some(named), _) => (named.words[1].place.clone(), path_word(disk)),
-            (None, Some(_)) => (
-                after(settings.last()?),
-                format!(" disk {};", path_word(disk)),
-            ),
-            (None, None) if !has_volume_sections => {
-                (after(address), format!(" disk {};", path_word(disk)))
+        let mut changed = Vec::new();
+        if volume.minor != before.minor {
+            changed.push((
+                "device",
+                format!("{} minor {}", volume.device, volume.minor),
+            ));
+        }
+        if volume.disk != before.disk {
+            changed.push(("disk", path_word(&volume.disk)));
+        }
+        let mut added = String::new();
+        for (name, value) in changed {
+            let mut named = settings.iter().filter(|it| it.word(0) == name);
+            match named.find_map(|it| it.words.get(1).zip(it.words.last())) {
+                Some((first, last)) => edits.push((first.place.start..last.place.end, value)),
+                None => added += &format!(" {name} {value};"),
             }
-            (None, None) => (
-                after(address),
-                format!(" volume {number} {{ disk {}; }}", path_word(disk)),
-            ),
-        });
+        }
+        match own_section {
+            _ if added.is_empty() => {}
+            Some(_) => edits.push((after(settings.last()?), added)),
+            None if !has_volume_sections => edits.push((after(address), added)),
+            None => edits.push((after(address), format!(" volume {number} {{{added} }}"))),
+        }
     }
     Some(edits)
 }

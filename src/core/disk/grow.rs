@@ -117,6 +117,25 @@ fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
 }
 
 pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {
+    if !survey.owes_verify(job) && !survey.run_notes.presumed_verifies.contains(&job.id) {
+        return next_step_to_grow(job, size, survey);
+    }
+    // The verify of an interrupted run is not made twice.
+    let mut hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
+    if hosts.any(|host| host.is_verifying(&job.resource)) {
+        return Ok(NextStep::Verify);
+    }
+    Ok(match next_step_to_grow(job, size, survey)? {
+        // The smaller disk is compared sooner, and its standby can still take over meanwhile.
+        NextStep::Do(tasks) if tasks.iter().any(|(_, step)| *step == DiskStep::Resize) => {
+            NextStep::Verify
+        }
+        NextStep::Done => NextStep::Verify,
+        other => other,
+    })
+}
+
+fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {
     let repairs = [demotions(job, survey), attach_tasks(job, size, survey)?].concat();
     if !repairs.is_empty() {
         return Ok(NextStep::Do(repairs));

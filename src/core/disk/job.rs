@@ -4,6 +4,7 @@ use super::edit::FileChange;
 use super::volume::VolumeName;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::former_replica::FormerReplica;
+use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::size::Size;
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,9 @@ pub(crate) struct Relocation {
     pub to: HostName,
     /// The replica has moved while its old host was dead, and only that host is left to clean up.
     pub is_cleanup: bool,
+    /// The leaving copy may be the newest, and the operator gives it up all the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_old_data: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +87,10 @@ pub(crate) enum NextStep {
         kib_left: u64,
         percent: u8,
     },
+    /// The staying hosts send their lists of domUs, so that a new standby gets the configs.
+    SendLists,
+    /// Compare the replicas, or wait for the comparison that runs.
+    Verify,
     Done,
 }
 
@@ -108,6 +116,7 @@ pub(crate) enum DiskStep {
     LeaveBehind(VolumeName),
     WriteConf(FileChange),
     WriteTable(FileChange),
+    WriteRecord(DomuName, MoveWrite),
     /// Take the resource out of drbd.conf, unless that is done, and out of the kernel.
     Leave(Option<FileChange>),
     /// Stop waiting for a host that has left.
@@ -169,6 +178,10 @@ impl DiskJob {
             DiskWork::Move(relocation) => Some(&relocation.from),
             _ => None,
         }
+    }
+
+    pub(crate) fn accepts_old_data(&self) -> bool {
+        matches!(&self.work, DiskWork::Move(it) if it.accepts_old_data)
     }
 
     /// Whether the job makes the volumes of this site.

@@ -1,10 +1,10 @@
 //! What `xen-migrate disk` lists. It is also the output of `--json`.
 
 use super::job::NextStep;
+use super::left_volumes::LeftVolumes;
 use super::new_replica::resync_of;
 use super::resync::Pace;
-use super::survey::{HostDisks, Survey};
-use super::volume::VolumeName;
+use super::survey::Survey;
 use crate::core::drbd::Disk;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::message::Message;
@@ -18,7 +18,8 @@ pub(crate) struct DiskListing {
     version: u32,
     pub disks: Vec<ListedDisk>,
     pub volume_groups: Vec<ListedGroup>,
-    pub left_behind: Vec<LeftVolume>,
+    #[serde(flatten)]
+    pub left: LeftVolumes,
     /// The commands that have not ended.
     pub unfinished: Vec<String>,
     /// The hosts of these disks that have not answered, and why.
@@ -55,21 +56,11 @@ pub(crate) struct ListedGroup {
     pub free_bytes: Size,
 }
 
-#[derive(Debug, Serialize)]
-pub(crate) struct LeftVolume {
-    pub host: HostName,
-    pub volume: String,
-    pub bytes: Option<Size>,
-    /// The command that removes it, or that first takes it out of DRBD.
-    pub command: String,
-    #[serde(skip)]
-    pub job_id: Option<u32>,
-}
-
 impl DiskListing {
     pub(crate) fn of(survey: &Survey) -> DiskListing {
         let mut listing = DiskListing {
             version: 1,
+            left: LeftVolumes::of(survey),
             unfinished: unique(survey.jobs().iter().map(|job| job.command.clone())),
             ..DiskListing::default()
         };
@@ -93,11 +84,6 @@ impl DiskListing {
                     free_bytes: group.free,
                 });
             }
-            listing.left_behind.extend(left_volumes(host));
-            listing.left_behind.extend(
-                host.own_layouts()
-                    .filter_map(|it| old_copy(host, it, survey)),
-            );
         }
         listing
     }
@@ -140,59 +126,4 @@ fn listed_disk(layout: &ResourceLayout, survey: &Survey) -> ListedDisk {
         });
     }
     listed
-}
-
-/// The volumes that an unfinished move has taken out of DRBD. If its source is lost, they have the
-/// last data.
-pub(crate) fn volumes_in_reserve(host: &HostDisks) -> Vec<VolumeName> {
-    let mut names = Vec::new();
-    for job in &host.jobs {
-        let site = job.leaving_site().filter(|site| site.host == host.host);
-        let volumes = site.into_iter().flat_map(|site| &site.volumes);
-        for name in volumes.filter_map(|volume| VolumeName::of_path(&volume.disk)) {
-            names.extend([name.left_behind(job.id), name]);
-        }
-    }
-    names.retain(|name| host.volume(name).is_some() && !host.is_below_drbd(name));
-    names
-}
-
-/// The volumes that jobs have left on a host. Those of an unfinished one may still be needed.
-pub(crate) fn left_volumes(host: &HostDisks) -> Vec<LeftVolume> {
-    let mut left = Vec::new();
-    for volume in &host.volumes {
-        if let Some(id) = volume.abandoning_job()
-            && host.jobs.iter().all(|job| job.id != id)
-            && !host.is_below_drbd(&volume.name)
-        {
-            left.push(LeftVolume {
-                host: host.host.clone(),
-                volume: volume.name.path(),
-                bytes: Some(volume.size),
-                command: format!("lvremove {}", volume.name),
-                job_id: Some(id),
-            });
-        }
-    }
-    left
-}
-
-/// The replica that a host still has, although it has moved while that host was dead.
-fn old_copy(host: &HostDisks, layout: &ResourceLayout, survey: &Survey) -> Option<LeftVolume> {
-    let successor = survey.successor_of(&host.host, layout)?;
-    let new_site = successor
-        .sites
-        .iter()
-        .find(|site| !layout.has_host(&site.host))?;
-    let volume = layout.site(&host.host)?.volumes.first()?;
-    Some(LeftVolume {
-        host: host.host.clone(),
-        volume: volume.disk.clone(),
-        bytes: host.device_sizes.get(&volume.minor).copied(),
-        command: format!(
-            "xen-migrate disk move {} --from {} --to {}",
-            layout.name, host.host, new_site.host
-        ),
-        job_id: None,
-    })
 }

@@ -9,21 +9,27 @@
 
 pub(crate) mod add;
 pub(crate) mod alike;
+pub(crate) mod cancel;
 pub(crate) mod checks;
 pub(crate) mod choose;
 pub(crate) mod conf_text;
+pub(crate) mod domus;
 pub(crate) mod edit;
 mod grow;
 pub(crate) mod job;
+pub(crate) mod left_volumes;
 pub(crate) mod listing;
 mod new_replica;
+mod permit;
 pub(crate) mod plan;
 mod rebuild;
-pub(crate) mod relocate;
+mod relocate;
+pub(crate) mod removal;
 pub(crate) mod request;
 pub(crate) mod resync;
 mod space;
 pub(crate) mod survey;
+mod target;
 pub(crate) mod volume;
 
 use crate::core::advice::Note;

@@ -9,12 +9,12 @@ use super::new_replica::volume_tasks;
 use super::request::{DiskRequest, DiskWish};
 use super::space::check_space;
 use super::survey::Survey;
-use super::{add, conf_changes, grow, rebuild, relocate};
+use super::{add, conf_changes, domus, grow, rebuild, relocate, target};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, ResourceName, has_host, join};
+use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::core::similar::did_you_mean;
 use crate::core::size::Size;
 use crate::msg;
@@ -25,6 +25,8 @@ pub(crate) struct DiskPlan {
     pub jobs: Vec<PlannedJob>,
     /// The disks that `ALL` leaves as they are.
     pub skipped: Vec<(ResourceName, Note)>,
+    /// The hosts that a new disk does not need, and that have not answered.
+    pub unseen_hosts: Vec<HostName>,
 }
 
 #[derive(Debug)]
@@ -115,7 +117,8 @@ impl<'a> DiskPlanner<'a> {
                 job.sites = self.named_disks()?[0].sites.clone();
             }
             let others = self.all_jobs();
-            relocate::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
+            target::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
+            self.add_consent(&mut job);
             job.run = self.run;
             job.is_watched = true;
             check_hosts_answer(&job, self.survey)?;
@@ -136,6 +139,20 @@ impl<'a> DiskPlanner<'a> {
         Ok(())
     }
 
+    /// The job records `--accept-old-data` only if it needs that.
+    fn add_consent(&self, job: &mut DiskJob) {
+        if let DiskWish::Move {
+            from,
+            accepts_old_data: true,
+            ..
+        } = &self.request.wish
+            && relocate::needs_consent(job, from, self.survey)
+            && let DiskWork::Move(relocation) = &mut job.work
+        {
+            relocation.accepts_old_data = true;
+        }
+    }
+
     /// Whether `--vg` or `--address` differs from the job's, so that a new job takes its place. That
     /// is refused once it has made a volume.
     fn corrects(&self, job: &DiskJob) -> CommandResult<bool> {
@@ -151,14 +168,16 @@ impl<'a> DiskPlanner<'a> {
             other
         );
         let finish = Advice::If(msg!("that is right"), job.command.clone());
-        Err(refusal(Note::new(what, [finish])))
+        let cancel = OwnCommand::CancelDiskJob(&job.resource);
+        let cancel = cancel.as_fix_if(msg!("it is no longer wanted"));
+        Err(refusal(Note::new(what, [finish, cancel])))
     }
 
     fn add_new_jobs(&mut self) -> CommandResult<()> {
         let (request, survey) = (self.request, self.survey);
         if let (DiskWish::Add { hosts, disk }, Some(resource)) = (&request.wish, &request.resource)
         {
-            self.check_fleet_answers()?;
+            self.plan.unseen_hosts = unseen_hosts(survey);
             let sites =
                 add::choose_sites(resource, hosts, &request.choices, survey).map_err(refusal)?;
             return self.push(self.new_job(resource, sites, DiskWork::Add(disk.clone())));
@@ -181,7 +200,7 @@ impl<'a> DiskPlanner<'a> {
         }
 
         // A domU with its disks on different standbys could run on neither.
-        let DiskPlan { jobs, skipped } = &mut self.plan;
+        let DiskPlan { jobs, skipped, .. } = &mut self.plan;
         jobs.retain(
             |PlannedJob {
                  job, is_resumed, ..
@@ -198,17 +217,6 @@ impl<'a> DiskPlanner<'a> {
                 }
             },
         );
-        Ok(())
-    }
-
-    /// A host that is not seen may use any minor and any name.
-    fn check_fleet_answers(&self) -> CommandResult<()> {
-        let disks = self.survey.disks();
-        for Site { host, .. } in disks.iter().flat_map(|disk| disk.sites_with_disks()) {
-            if !self.survey.counts_as_dead(host) {
-                self.survey.host(host).map_err(unreachable)?;
-            }
-        }
         Ok(())
     }
 
@@ -229,51 +237,44 @@ impl<'a> DiskPlanner<'a> {
                 || self.old_copy(disk, host).is_some()
         };
         let Some(name) = &self.request.resource else {
-            disks.retain(is_on_host);
+            if self.request.disks_of_domu.is_some() {
+                prefer(&mut disks, is_on_host);
+            } else {
+                disks.retain(is_on_host);
+            }
             return Ok(disks);
         };
         prefer(&mut disks, is_on_host);
-        if let DiskWish::Move { to, .. } = &self.request.wish {
+        if let DiskWish::Move { to: Some(to), .. } = &self.request.wish {
             prefer(&mut disks, |disk| disk.has_host(to));
         }
-        match disks.len() {
-            0 => Err(self.unknown_disk(name)),
-            1 => Ok(disks),
-            _ => Err(refusal(
-                msg!(
-                    "Several disks are called {}. Type this on a host of the one that you mean.",
-                    name
-                )
-                .into(),
-            )),
-        }
+        Ok(vec![only_one(name, disks, survey)?])
     }
 
-    fn unknown_disk(&self, name: &ResourceName) -> Failure {
-        if let Err(failure) = self.check_fleet_answers() {
-            return failure;
+    /// What a host that was dead at the end of a move still has of the disk.
+    fn old_copy(&self, disk: &ResourceLayout, host: &HostName) -> Option<Site> {
+        let survey = self.survey;
+        let former = survey.find(host).filter(|_| !disk.has_host(host))?;
+        if let Some(own) = former.own_layout(&disk.name) {
+            let successor = survey.successor_of(host, own)?;
+            return own
+                .site(host)
+                .filter(|_| successor.sites == disk.sites)
+                .cloned();
         }
-        let its_disks = self.survey.disks_of_namesake(name);
-        let names = Vec::from_iter(self.survey.disks().iter().map(|disk| &disk.name));
-        let advice = if its_disks.is_empty() {
-            did_you_mean(name.as_str(), &names).unwrap_or(OwnCommand::Disks.as_see())
-        } else {
-            Advice::Do(msg!(
-                "The domU of that name has these: {}",
-                join(its_disks, ", ")
-            ))
+        // It has left DRBD, by that move or by hand, and may still have the files of the domUs.
+        let mut keepers = disk.sites.iter().filter_map(|it| survey.find(&it.host));
+        let record = keepers.find_map(|it| it.former_replica(&disk.name, host))?;
+        let mut stale = former.jobs.iter();
+        let stale = stale.find(|job| job.resource == disk.name && survey.is_stale(job, former));
+        let site = stale.and_then(DiskJob::leaving_site);
+        let without_volumes = Site {
+            host: former.host.clone(),
+            address: disk.sites.first()?.address,
+            volumes: Vec::new(),
         };
-        Failure::of_note(
-            Exit::Usage,
-            Note::new(msg!("No host has a DRBD resource {}.", name), [advice]),
-        )
-    }
-
-    /// What a host that was dead during a move still has of the disk.
-    fn old_copy(&self, disk: &ResourceLayout, host: &HostName) -> Option<&'a Site> {
-        let own = self.survey.find(host)?.own_layout(&disk.name)?;
-        let successor = self.survey.successor_of(host, own)?;
-        own.site(host).filter(|_| successor.sites == disk.sites)
+        let site = site.filter(|it| it.host == former.host).cloned();
+        (record.has_old_copy || stale.is_some()).then(|| site.unwrap_or(without_volumes))
     }
 
     fn add_job_for(&mut self, disk: &ResourceLayout) -> CommandResult<()> {
@@ -281,17 +282,18 @@ impl<'a> DiskPlanner<'a> {
             DiskWish::Add { .. } => None,
             DiskWish::Grow(size) => self.job_to_grow(disk, *size)?,
             DiskWish::GrowBy(more) => self.job_to_grow_by(disk, *more)?,
-            DiskWish::Move { from, to } => self.job_to_move(disk, from, to).map_err(refusal)?,
+            DiskWish::Move { from, to, .. } => {
+                self.job_to_move(disk, from, to.as_ref()).map_err(refusal)?
+            }
             DiskWish::Rebuild(host) => self.job_to_rebuild(disk, host).map_err(refusal)?,
         };
-        match job {
-            Some(job) => self.push(DiskJob {
-                domus: self.survey.domus_on(disk),
-                former_replicas: self.survey.former_replicas(&job),
-                ..job
-            }),
-            None => Ok(()),
-        }
+        let Some(mut job) = job else {
+            return Ok(());
+        };
+        job.domus = self.survey.domus_on(disk);
+        job.former_replicas = self.survey.former_replicas(&job);
+        self.add_consent(&mut job);
+        self.push(job)
     }
 
     fn job_to_grow(&self, disk: &ResourceLayout, size: Size) -> CommandResult<Option<DiskJob>> {
@@ -326,40 +328,69 @@ impl<'a> DiskPlanner<'a> {
         &self,
         disk: &ResourceLayout,
         from: &HostName,
-        to: &HostName,
+        to: Option<&HostName>,
     ) -> Result<Option<DiskJob>, Note> {
-        check_layout(disk, self.survey)?;
-        let target = self.survey.host(to)?;
-        let (from, sites) = match (disk.site(from), self.old_copy(disk, from)) {
-            (Some(from), _) if from.has_disks() => {
-                let jobs = self.all_jobs();
-                (
-                    from,
-                    relocate::choose_sites(
-                        disk,
-                        from,
-                        target,
-                        &self.request.choices,
-                        &jobs,
-                        self.survey,
-                    )?,
-                )
-            }
-            (None, Some(old)) if disk.has_host(to) => (old, disk.sites.clone()),
-            (None, None) if disk.has_host(to) => {
-                relocate::check_has_moved(&disk.name, from, target, self.survey)?;
-                return Ok(None);
-            }
-            _ => return Err(no_replica(disk, from)),
+        let survey = self.survey;
+        check_layout(disk, survey)?;
+        let Some(from) = disk.site(from).filter(|site| site.has_disks()) else {
+            return self.job_to_clean_up(disk, from, to);
         };
+        let jobs = self.all_jobs();
+        let to = match to {
+            Some(to) => survey.host(to)?,
+            None => target::choose_host(disk, &from.host, &jobs, survey)?,
+        };
+        let sites = target::choose_sites(disk, from, to, &self.request.choices, &jobs, survey)?;
         let relocation = Relocation {
             from: from.clone(),
-            to: target.host.clone(),
-            is_cleanup: disk.has_host(to),
+            to: to.host.clone(),
+            is_cleanup: false,
+            accepts_old_data: false,
         };
         let mut job = self.new_job(&disk.name, sites, DiskWork::Move(relocation));
-        relocate::avoid_port_of_dead_host(&mut job, &self.all_jobs(), self.survey)?;
+        target::avoid_port_of_dead_host(&mut job, &jobs, survey)?;
         Ok(Some(job))
+    }
+
+    /// For a disk that is no longer on `from`. It may have moved on from `to` since.
+    fn job_to_clean_up(
+        &self,
+        disk: &ResourceLayout,
+        from: &HostName,
+        to: Option<&HostName>,
+    ) -> Result<Option<DiskJob>, Note> {
+        let survey = self.survey;
+        let typed = to.and_then(|to| disk.site(to));
+        let Some(old) = self.old_copy(disk, from) else {
+            let mut keepers = disk.sites.iter().filter_map(|it| survey.find(&it.host));
+            let has_moved = keepers.any(|it| it.former_replica(&disk.name, from).is_some());
+            match typed {
+                Some(to) if !disk.has_host(from) => {
+                    relocate::check_has_moved(&disk.name, from, survey.host(&to.host)?, survey)?
+                }
+                None if to.is_none() && has_moved => survey.host(from).map(drop)?,
+                _ => return Err(no_replica(disk, from)),
+            }
+            return Ok(None);
+        };
+        let earlier = survey.find(from).and_then(|it| it.own_layout(&disk.name));
+        let mut sites = Vec::from_iter(disk.sites_with_disks());
+        prefer(&mut sites, |site| Some(*site) == typed);
+        prefer(&mut sites, |site| {
+            earlier.is_none_or(|it| !it.has_host(&site.host))
+        });
+        let relocation = Relocation {
+            to: sites
+                .last()
+                .ok_or_else(|| no_replica(disk, from))?
+                .host
+                .clone(),
+            from: old,
+            is_cleanup: true,
+            accepts_old_data: false,
+        };
+        let work = DiskWork::Move(relocation);
+        Ok(Some(self.new_job(&disk.name, disk.sites.clone(), work)))
     }
 
     fn job_to_rebuild(
@@ -423,14 +454,15 @@ impl<'a> DiskPlanner<'a> {
         match &job.work {
             DiskWork::Add(_) => {}
             DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
-            DiskWork::Move(relocation) => relocate::check_can_leave(&job, relocation, survey)?,
+            DiskWork::Move(relocation) => relocate::check_can_begin(&job, relocation, survey)?,
             DiskWork::Rebuild(host) => rebuild::check_can_begin(&job, host, survey)?,
         }
-        let replaced = self
-            .other_jobs_on(&job)
-            .filter(|other| job.supersedes(other))
-            .cloned()
-            .collect();
+        let superseded = self.other_jobs_on(&job).filter(|it| job.supersedes(it));
+        let mut replaced = Vec::from_iter(superseded.cloned());
+        for host in job.hosts().iter().filter_map(|host| survey.find(host)) {
+            let own = host.jobs.iter().filter(|it| it.resource == job.resource);
+            replaced.extend(own.filter(|it| survey.is_stale(it, host)).cloned());
+        }
         Ok(PlannedJob {
             is_resumed: false,
             volume_tasks: self.volume_tasks(&job)?,
@@ -446,6 +478,67 @@ impl<'a> DiskPlanner<'a> {
             _ => volume_tasks(job, self.survey),
         }
     }
+}
+
+/// The hosts with disks that have not answered, and do not count as dead.
+fn unseen_hosts(survey: &Survey) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    for disk in survey.disks() {
+        for Site { host, .. } in disk.sites_with_disks() {
+            if survey.find(host).is_none() && !survey.counts_as_dead(host) {
+                add_host(&mut hosts, host);
+            }
+        }
+    }
+    hosts
+}
+
+pub(crate) fn only_disk_called<'a>(
+    name: &ResourceName,
+    survey: &'a Survey,
+) -> CommandResult<&'a ResourceLayout> {
+    let mut disks = survey.disks();
+    disks.retain(|disk| disk.name == *name);
+    prefer(&mut disks, |disk| disk.has_host(&survey.hosts[0].host));
+    only_one(name, disks, survey)
+}
+
+fn only_one<'a>(
+    name: &ResourceName,
+    disks: Vec<&'a ResourceLayout>,
+    survey: &Survey,
+) -> CommandResult<&'a ResourceLayout> {
+    match disks[..] {
+        [] => Err(unknown_disk(name, survey)),
+        [only] => Ok(only),
+        _ => Err(refusal(
+            msg!(
+                "Several disks are called {}. Type this on a host of the one that you mean.",
+                name
+            )
+            .into(),
+        )),
+    }
+}
+
+pub(crate) fn unknown_disk(name: &ResourceName, survey: &Survey) -> Failure {
+    if let Some(Err(why)) = unseen_hosts(survey).first().map(|host| survey.host(host)) {
+        return unreachable(why);
+    }
+    let its_disks = survey.disks_of_namesake(name);
+    let names = Vec::from_iter(survey.disks().iter().map(|disk| &disk.name));
+    let advice = if its_disks.is_empty() {
+        did_you_mean(name.as_str(), &names).unwrap_or(OwnCommand::Disks.as_see())
+    } else {
+        Advice::Do(msg!(
+            "The domU of that name has these: {}",
+            join(its_disks, ", ")
+        ))
+    };
+    Failure::of_note(
+        Exit::Usage,
+        Note::new(msg!("No host has a DRBD resource {}.", name), [advice]),
+    )
 }
 
 fn no_replica(disk: &ResourceLayout, host: &HostName) -> Note {
@@ -466,7 +559,7 @@ fn add_table_changes(plan: &mut DiskPlan, survey: &Survey) -> Result<(), Note> {
     } in &mut plan.jobs
     {
         if let DiskWork::Move(relocation) = &job.work {
-            file_changes.extend(relocate::table_changes(job, relocation, &moved, survey)?);
+            file_changes.extend(domus::table_changes(job, relocation, &moved, survey)?);
             moved.push(&job.resource);
         }
     }

@@ -1,116 +1,212 @@
-//! `disk move`: another host takes the place of a standby.
+//! `disk move`: another host takes the place of one that does not run the disk's domUs.
 //!
-//! 1. The new host gets its volumes.
-//! 2. The old one leaves in good order, so DRBD marks it as Outdated and no write waits for a fence.
-//! 3. Only then does drbd.conf of the others change, because their handler takes its peer from there.
-//! 4. The table follows, and the new replica is connected.
-//! 5. While it is filled, the old volumes are renamed.
-//!
-//! DRBD 9 goes the same way, with the same node id: its metadata usually has no room for one more.
+//! [`PHASES`] has the order. Each phase looks at the survey for the steps that it still needs, and
+//! the first that has any is next. DRBD 9 goes the same way, with the same node id: its metadata
+//! usually has no room for one more.
 
-use super::choose::{Choices, free_port};
+use super::domus;
 use super::edit::{FileChange, FileText};
 use super::job::{DiskJob, DiskStep, DiskTask, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
+use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
-use super::volume::VolumeName;
 use crate::core::advice::{Advice, Note};
-use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::{Replica, Role};
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName};
 use crate::msg;
 
-/// The sites after the move. `other_jobs` are those that may take ports too.
-pub(super) fn choose_sites(
-    layout: &ResourceLayout,
-    from: &Site,
-    to: &HostDisks,
-    choices: &Choices,
-    other_jobs: &[&DiskJob],
-    survey: &Survey,
-) -> Result<Vec<Site>, Note> {
-    let name = &layout.name;
-    if layout.has_host(&to.host) {
-        return Err(msg!("{} has a replica of {} already.", to.host, name).into());
-    }
-    if layout
-        .quorum
-        .as_ref()
-        .is_some_and(|quorum| quorum != "majority" || layout.sites.len() < 3)
-    {
-        return Err(msg!("{} could lose its quorum without {}.", name, from.host).into());
-    }
-
-    let mut new = Site {
-        host: to.host.clone(),
-        ..from.clone()
-    };
-    for volume in &mut new.volumes {
-        let old = volume_below(volume, &from.host)?;
-        let group = choices.group(to, Some(&old.group))?;
-        if group != old.group {
-            volume.disk = VolumeName { group, ..old }.path();
-        }
-    }
-    let mut sites = layout.sites.clone();
-    sites.retain(|site| site.host != from.host);
-    let staying = Vec::from_iter(sites.iter().map(|site| site.host.clone()));
-    new.address
-        .set_ip(choices.address(survey, &to.host, &staying, None)?);
-
-    // A single host has no other connection that a new address would break.
-    if let [only] = &mut sites[..] {
-        let peers = [to.host.clone()];
-        only.address.set_ip(choices.address(
-            survey,
-            &only.host,
-            &peers,
-            Some(only.address.ip()),
-        )?);
-        if to.used().ports.contains(&new.address.port()) {
-            let port = free_port(&survey.used_anywhere(other_jobs))?;
-            only.address.set_port(port);
-            new.address.set_port(port);
-        }
-    }
-    sites.push(new);
-    Ok(sites)
+/// A job, and how far the hosts show it to be.
+struct Move<'a> {
+    job: &'a DiskJob,
+    relocation: &'a Relocation,
+    from: &'a HostName,
+    survey: &'a Survey,
+    /// What is left to change in drbd.conf.
+    conf_changes: Vec<(HostName, FileChange)>,
 }
 
-/// DRBD 8.4 accepts a connection from any address, and so from a dead host that returns.
-pub(super) fn avoid_port_of_dead_host(
-    job: &mut DiskJob,
-    other_jobs: &[&DiskJob],
+/// [`NextStep::Done`] means that the phase is over.
+type Phase = fn(&Move<'_>) -> Result<NextStep, Note>;
+
+const PHASES: [Phase; 9] = [
+    make_volumes,
+    follow_with_home,
+    leave_old_host,
+    switch_files,
+    connect,
+    rename_old_volumes,
+    brief_new_host,
+    resync,
+    release_old_host,
+];
+
+pub(super) fn next_step(
+    job: &DiskJob,
+    relocation: &Relocation,
     survey: &Survey,
-) -> Result<(), Note> {
-    let (Some(from), [staying, _]) = (job.leaving_site(), &job.sites[..]) else {
-        return Ok(());
+) -> Result<NextStep, Note> {
+    let work = Move {
+        job,
+        relocation,
+        from: &relocation.from.host,
+        survey,
+        conf_changes: conf_changes(job, relocation, survey)?,
     };
-    let present = survey
-        .find(&staying.host)
-        .and_then(|host| host.own_layout(&job.resource));
-    let keeps_port = present
-        .is_some_and(|it| it.has_host(&from.host) && it.ports.contains(&staying.address.port()));
-    if keeps_port && survey.find(&from.host).is_none() {
-        let port = free_port(&survey.used_anywhere(other_jobs))?;
-        for site in &mut job.sites {
-            site.address.set_port(port);
+    for phase in PHASES {
+        match phase(&work)? {
+            NextStep::Done => {}
+            next => return Ok(next),
         }
     }
-    Ok(())
+    Ok(NextStep::Done)
 }
 
-/// Checks that the old host is only a standby, and that the others have all of its data.
-pub(super) fn check_can_leave(
+fn do_all(tasks: Vec<DiskTask>) -> Result<NextStep, Note> {
+    Ok(if tasks.is_empty() {
+        NextStep::Done
+    } else {
+        NextStep::Do(tasks)
+    })
+}
+
+fn make_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
+    do_all(volume_tasks(work.job, work.survey)?)
+}
+
+/// If the old host is the home of a domU, a staying one becomes that. So all that follows is the
+/// move of a standby, and a job that is given up here leaves a domU in order.
+fn follow_with_home(work: &Move<'_>) -> Result<NextStep, Note> {
+    let tasks = domus::home_tasks(work.job, work.relocation, work.survey);
+    if !tasks.is_empty() {
+        check_can_leave(work.job, work.relocation, work.survey)?;
+        work.survey.check_domus_are_at_rest(work.job)?;
+    }
+    do_all(tasks)
+}
+
+/// It leaves in good order, so DRBD marks it as Outdated and no write waits for a fence.
+fn leave_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    let mut changes = work.conf_changes.iter();
+    let removal = changes.find(|(host, _)| host == work.from);
+    let removal = removal.map(|(_, change)| change.clone());
+    let old = work.survey.find(work.from);
+    let is_in_kernel =
+        old.is_some_and(|it| it.in_kernel.names.contains(work.job.resource.as_str()));
+    if removal.is_none() && !is_in_kernel {
+        return Ok(NextStep::Done);
+    }
+    let permit = check_can_leave(work.job, work.relocation, work.survey)?;
+    do_all(vec![(work.from.clone(), permit.leave(removal))])
+}
+
+/// Only now does drbd.conf of the others change, because their handler takes its peer from there.
+fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
+    let Move {
+        job,
+        relocation,
+        survey,
+        ..
+    } = *work;
+    // A source that has booted meanwhile is only Consistent.
+    check_source(job, survey, Replica::may_be_newest)?;
+    let permit = permit(job, work.from, survey)?;
+    let mut tasks = Vec::new();
+    for (name, change) in work.conf_changes.clone() {
+        if name != relocation.to {
+            tasks.extend(drop_old_peer(work, survey.host(&name)?)?);
+        }
+        tasks.push((name, permit.switch(change)));
+    }
+    // Each change of a table starts from its present text.
+    let table = domus::table_changes(job, relocation, &[], survey)?.pop();
+    tasks.extend(table.map(|(host, change)| (host, DiskStep::WriteTable(change))));
+    // If the new host dies, the table must still agree with drbd.conf.
+    tasks.sort_by_key(|(host, _)| *host == relocation.to);
+    do_all(tasks)
+}
+
+fn drop_old_peer(work: &Move<'_>, host: &HostDisks) -> Result<Option<DiskTask>, Note> {
+    let resource = &work.job.resource;
+    let replica = host.running_replica(resource)?;
+    let awaits_handler = replica.role == Role::Primary && !replica.suspended.is_empty();
+    let links = host.links(resource);
+    let old_link = links.iter().find(|link| link.leads_to(work.from));
+    if awaits_handler || old_link.is_some_and(|link| link.is_connected()) {
+        return Err(host.state_as_obstacle(resource));
+    }
+    let waiting = old_link.filter(|it| it.has_connection_name() || it.is_trying_to_connect());
+    Ok(waiting.map(|_| (host.host.clone(), DiskStep::DropPeer(work.from.clone()))))
+}
+
+fn connect(work: &Move<'_>) -> Result<NextStep, Note> {
+    if work.relocation.is_cleanup {
+        return Ok(NextStep::Done);
+    }
+    do_all(connect_tasks(work.job, work.survey)?)
+}
+
+fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
+    let mut tasks = Vec::new();
+    if let Some(host) = work.survey.find(work.from) {
+        for configured in &work.relocation.from.volumes {
+            let name = volume_below(configured, &host.host)?;
+            if host.can_leave_behind(&name, work.job.id) && !host.is_below_drbd(&name) {
+                tasks.push((host.host.clone(), DiskStep::LeaveBehind(name)));
+            }
+        }
+    }
+    do_all(tasks)
+}
+
+/// It gets the stop marks, and with the lists the configs. The command may be interrupted before
+/// the resync ends, so this does not wait for that.
+fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    let marks = domus::new_host_tasks(work.job, work.relocation, work.survey);
+    if !marks.is_empty() || work.survey.run_notes.sent_lists.contains(&work.job.id) {
+        return do_all(marks);
+    }
+    // Lists go only to a host that is connected.
+    resync(work)?;
+    Ok(NextStep::SendLists)
+}
+
+fn resync(work: &Move<'_>) -> Result<NextStep, Note> {
+    await_resync(work.job, work.job.new_sites(), work.survey)
+}
+
+/// Up to here its volumes may be the last whole copy, which is of use only with a config.
+fn release_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    do_all(domus::release_tasks(work.job, work.relocation, work.survey))
+}
+
+fn permit(job: &DiskJob, from: &HostName, survey: &Survey) -> Result<GiveUpPermit, Note> {
+    let copy = DiskCopy::leaving(job, from, survey);
+    may_give_up(&copy, survey).map_err(|doubt| copy.refusal(doubt, &job.command))
+}
+
+/// Whether the move can go on only with `--accept-old-data`.
+pub(super) fn needs_consent(job: &DiskJob, from: &HostName, survey: &Survey) -> bool {
+    may_give_up(&DiskCopy::leaving(job, from, survey), survey).err() == Some(Doubt::MayBeNewer)
+}
+
+pub(super) fn check_can_begin(
     job: &DiskJob,
     relocation: &Relocation,
     survey: &Survey,
 ) -> Result<(), Note> {
+    check_can_leave(job, relocation, survey).map(drop)
+}
+
+/// Checks that the old host does not use the disk, and that the others have all of its data.
+fn check_can_leave(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Result<GiveUpPermit, Note> {
     let (resource, from) = (&job.resource, &relocation.from.host);
-    let leaving = survey.find(from);
     let in_use = || {
         msg!(
             "{} is in use on {}. Only the replica of a standby can move.",
@@ -118,54 +214,31 @@ pub(super) fn check_can_leave(
             from
         )
     };
-    if leaving
-        .and_then(|host| host.replica(resource))
-        .is_some_and(|it| it.role == Role::Primary)
-    {
+    let leaving = survey.find(from).and_then(|host| host.replica(resource));
+    if leaving.is_some_and(|it| it.role == Role::Primary) {
         return Err(in_use().into());
     }
-    check_source(job, survey, Replica::is_up_to_date)?;
-    if relocation.is_cleanup || have_all_switched(job, survey) {
-        return Ok(());
+    // A source that has booted without its dead peer is only Consistent.
+    match survey.find(from) {
+        Some(_) => check_source(job, survey, Replica::is_up_to_date)?,
+        None => check_source(job, survey, Replica::may_be_newest)?,
     }
-    survey.check_domus_are_at_rest(job)?;
-    if let Some(domu) = job
-        .domus
-        .iter()
-        .find(|domu| leaving.is_some_and(|it| it.kept_domus.contains(domu)))
-    {
-        return Err(msg!("{} belongs on {}. Give it another home first.", domu, from).into());
+    if !has_given_up(job, from, survey) {
+        survey.check_domus_are_at_rest(job)?;
+        domus::check_can_part(job, relocation, survey)?;
     }
-
-    let mut is_known_to_have_nothing_newer =
-        leaving.is_none_or(|host| host.own_layout(resource).is_none());
-    for site in job.staying_sites() {
+    for site in job.staying_sites().filter(|_| !relocation.is_cleanup) {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(resource)?;
         if replica.role == Role::Primary && !replica.suspended.is_empty() {
             return Err(msg!("The writes to {} on {} are stalled.", resource, site.host).into());
         }
-        for link in host
-            .links(resource)
-            .iter()
-            .filter(|link| link.leads_to(from))
-        {
-            if link.is_primary() {
-                return Err(in_use().into());
-            }
-            is_known_to_have_nothing_newer |= replica.is_up_to_date()
-                && (link.is_connected() || link.is_outdated() || replica.role == Role::Primary);
+        let links = host.links(resource);
+        if links.iter().any(|it| it.leads_to(from) && it.is_primary()) {
+            return Err(in_use().into());
         }
     }
-    if !is_known_to_have_nothing_newer {
-        return Err(msg!(
-            "{} is not connected to {}, which may have newer data.",
-            resource,
-            from
-        )
-        .into());
-    }
-    Ok(())
+    permit(job, from, survey)
 }
 
 /// For a drbd.conf that names the new host already, as after an edit by hand.
@@ -221,141 +294,6 @@ pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) ->
         Err(why) => Err(Note::new(why.what, [Advice::failover_all_if_dead(from)])),
         Ok(_) => Ok(()),
     }
-}
-
-pub(super) fn next_step(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<NextStep, Note> {
-    let from = &relocation.from.host;
-    let changes = conf_changes(job, relocation, survey)?;
-    let volumes = volume_tasks(job, survey)?;
-    if !volumes.is_empty() {
-        return Ok(NextStep::Do(volumes));
-    }
-
-    let removal = changes
-        .iter()
-        .find(|(host, _)| host == from)
-        .map(|(_, change)| change.clone());
-    let is_in_old_kernel = survey
-        .find(from)
-        .is_some_and(|it| it.in_kernel.names.contains(job.resource.as_str()));
-    if removal.is_some() || is_in_old_kernel {
-        check_can_leave(job, relocation, survey)?;
-        return Ok(NextStep::Do(vec![(from.clone(), DiskStep::Leave(removal))]));
-    }
-
-    // A source that has booted meanwhile is only Consistent.
-    check_source(job, survey, Replica::may_be_newest)?;
-    let mut tasks = switch_tasks(job, relocation, changes, survey)?;
-    // Each change of a table starts from its present text.
-    let table = table_changes(job, relocation, &[], survey)?.pop();
-    tasks.extend(table.map(|(host, change)| (host, DiskStep::WriteTable(change))));
-    // If the new host dies, the table must still agree with drbd.conf.
-    tasks.sort_by_key(|(host, _)| *host == relocation.to);
-    if tasks.is_empty() && !relocation.is_cleanup {
-        tasks = connect_tasks(job, survey)?;
-    }
-    if tasks.is_empty() {
-        tasks = rename_tasks(job, relocation, survey)?;
-    }
-    if tasks.is_empty() {
-        return await_resync(job, job.new_sites(), survey);
-    }
-    Ok(NextStep::Do(tasks))
-}
-
-/// Changes drbd.conf of the staying hosts and of the new one.
-fn switch_tasks(
-    job: &DiskJob,
-    relocation: &Relocation,
-    changes: Vec<(HostName, FileChange)>,
-    survey: &Survey,
-) -> Result<Vec<DiskTask>, Note> {
-    let (resource, from) = (&job.resource, &relocation.from.host);
-    let mut tasks = Vec::new();
-    for (name, change) in changes {
-        if name != relocation.to {
-            let host = survey.host(&name)?;
-            let replica = host.running_replica(resource)?;
-            let awaits_handler = replica.role == Role::Primary && !replica.suspended.is_empty();
-            let links = host.links(resource);
-            let old_link = links.iter().find(|link| link.leads_to(from));
-            if awaits_handler || old_link.is_some_and(|link| link.is_connected()) {
-                return Err(host.state_as_obstacle(resource));
-            }
-            if old_link
-                .is_some_and(|link| link.has_connection_name() || link.is_trying_to_connect())
-            {
-                tasks.push((name.clone(), DiskStep::DropPeer(from.clone())));
-            }
-        }
-        tasks.push((name, DiskStep::WriteConf(change)));
-    }
-    Ok(tasks)
-}
-
-fn rename_tasks(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<Vec<DiskTask>, Note> {
-    let mut tasks = Vec::new();
-    if let Some(host) = survey.find(&relocation.from.host) {
-        for configured in &relocation.from.volumes {
-            let name = volume_below(configured, &host.host)?;
-            let can_be_renamed =
-                host.group(&name.group).is_ok() && host.volume(&name.left_behind(job.id)).is_none();
-            if can_be_renamed
-                && host.volume(&name).is_some_and(|it| !it.is_open)
-                && !host.is_below_drbd(&name)
-            {
-                tasks.push((host.host.clone(), DiskStep::LeaveBehind(name)));
-            }
-        }
-    }
-    Ok(tasks)
-}
-
-/// The entries of the domUs that have no disk left to move, if `moved_too` move as well.
-pub(super) fn table_changes(
-    job: &DiskJob,
-    relocation: &Relocation,
-    moved_too: &[&ResourceName],
-    survey: &Survey,
-) -> Result<Vec<(HostName, FileChange)>, Note> {
-    let mut changes = Vec::new();
-    for site in job.staying_sites() {
-        let host = survey.host(&site.host)?;
-        for domu in &job.domus {
-            let mut left = disks_left_to_move(domu, &relocation.to, host);
-            left.retain(|name| **name != job.resource && !moved_too.contains(name));
-            let table = host.file(migrate_tab::PATH).with_standby(
-                domu,
-                &relocation.from.host,
-                &relocation.to,
-            );
-            if let Some(table) = table.filter(|_| left.is_empty()) {
-                changes.push((site.host.clone(), host.change(migrate_tab::PATH, table)?));
-            }
-        }
-    }
-    Ok(changes)
-}
-
-/// The resources of a domU that `to` lacks, by the files of `host`.
-pub(crate) fn disks_left_to_move<'a>(
-    domu: &DomuName,
-    to: &HostName,
-    host: &'a HostDisks,
-) -> Vec<&'a ResourceName> {
-    let configs = host.configs.iter().filter(|config| config.domu == *domu);
-    let resources = configs.flat_map(|config| config.all_resources());
-    resources
-        .filter(|name| host.own_layout(name).is_some_and(|it| !it.has_host(to)))
-        .collect()
 }
 
 pub(super) fn conf_changes(

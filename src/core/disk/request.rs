@@ -7,8 +7,10 @@ use crate::core::size::Size;
 
 #[derive(Debug, Clone)]
 pub(crate) struct DiskRequest {
-    /// `None`: `ALL`.
+    /// `None`: `ALL`, or a domU.
     pub resource: Option<ResourceName>,
+    /// The disks of the domU that is named.
+    pub disks_of_domu: Option<Vec<ResourceName>>,
     pub wish: DiskWish,
     pub choices: Choices,
     /// The command, as it can be typed on any host.
@@ -25,14 +27,18 @@ pub(crate) enum DiskWish {
     GrowBy(Size),
     Move {
         from: HostName,
-        to: HostName,
+        /// `None`: it is chosen.
+        to: Option<HostName>,
+        accepts_old_data: bool,
     },
     Rebuild(HostName),
 }
 
 impl DiskRequest {
     pub(super) fn covers(&self, resource: &ResourceName) -> bool {
+        let of_domu = self.disks_of_domu.as_ref();
         self.resource.as_ref().is_none_or(|named| named == resource)
+            && of_domu.is_none_or(|disks| disks.contains(resource))
     }
 
     /// Whether it is the command that finishes this job.
@@ -50,8 +56,9 @@ impl DiskRequest {
             }
             (DiskWish::Grow(size), DiskWork::Grow(begun)) => size == begun,
             (DiskWish::GrowBy(_), DiskWork::Grow(_)) => self.command == job.command,
-            (DiskWish::Move { from, to }, DiskWork::Move(begun)) => {
-                from.same_host(&begun.from.host) && to.same_host(&begun.to)
+            (DiskWish::Move { from, to, .. }, DiskWork::Move(begun)) => {
+                let has_same_target = to.as_ref().is_none_or(|to| to.same_host(&begun.to));
+                from.same_host(&begun.from.host) && (has_same_target || begun.is_cleanup)
             }
             (DiskWish::Rebuild(host), DiskWork::Rebuild(begun)) => host.same_host(begun),
             _ => false,

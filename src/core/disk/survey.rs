@@ -9,14 +9,16 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig};
-use crate::core::former_replica::{FormerReplica, was_replaced};
+use crate::core::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::inventory::ConfigSummary;
+use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
 use crate::core::size::Size;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 pub(crate) const DRBD_CONF: &str = "/etc/drbd.conf";
 pub(crate) const RESOURCE_FOLDER: &str = "/etc/drbd.d";
@@ -26,6 +28,15 @@ pub(crate) struct Survey {
     /// The first is the one on which the command was typed.
     pub hosts: Vec<HostDisks>,
     pub missing: BTreeMap<HostName, MissingHost>,
+    pub run_notes: RunNotes,
+}
+
+/// What only this command knows of its jobs, by their ids.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RunNotes {
+    pub sent_lists: BTreeSet<u32>,
+    /// A verify is owed although no host may say so, because one has an older release.
+    pub presumed_verifies: BTreeSet<u32>,
 }
 
 #[derive(Debug, Clone)]
@@ -86,11 +97,28 @@ pub(crate) struct HostDisks {
     pub paths_in_use: Vec<String>,
     /// The domUs whose home it is, or that it has in place of their home.
     pub kept_domus: Vec<DomuName>,
+    /// These two are read with them, for the commands that need them. 0.6.0 has neither.
+    #[serde(default)]
+    pub domus: Option<BTreeMap<DomuName, DomuRecords>>,
+    #[serde(default)]
+    pub data_of_disks: Option<DataOfDisks>,
+    /// The volumes that jobs have taken out of DRBD before they were filled.
+    #[serde(default)]
+    pub inconsistent_volumes: Vec<VolumeName>,
     /// The domUs that are being migrated or started.
     pub busy_domus: Vec<DomuName>,
     pub jobs: Vec<DiskJob>,
     /// The `disk` command that was typed there and still runs.
     pub running_command: Option<String>,
+}
+
+/// What a failover on a host would go by, beside the state of DRBD.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct DataOfDisks {
+    /// The disks that have gone on without a host since it was declared dead.
+    pub declared_dead: Vec<(ResourceName, HostName)>,
+    /// The disks whose data there is old by the cluster's notes, or all if those cannot be read.
+    pub noted_as_old: Vec<ResourceName>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -205,6 +233,36 @@ impl HostDisks {
 
     pub(crate) fn volume(&self, name: &VolumeName) -> Option<&LvmVolume> {
         self.volumes.iter().find(|volume| volume.name == *name)
+    }
+
+    /// `None` if the host has not told of its domUs.
+    pub(crate) fn domu(&self, domu: &DomuName) -> Option<DomuHost<'_>> {
+        static NOTHING: LazyLock<DomuRecords> = LazyLock::new(DomuRecords::default);
+        Some(DomuHost {
+            name: &self.host,
+            records: self.domus.as_ref()?.get(domu).unwrap_or(&NOTHING),
+        })
+    }
+
+    /// By its config here.
+    pub(crate) fn resources_of(&self, domu: &DomuName) -> Vec<&ResourceName> {
+        let configs = self.configs.iter().filter(|config| config.domu == *domu);
+        configs.flat_map(|config| config.all_resources()).collect()
+    }
+
+    pub(crate) fn former_replica(
+        &self,
+        resource: &ResourceName,
+        host: &HostName,
+    ) -> Option<&FormerReplica> {
+        let mut records = self.former_replicas.iter();
+        records.find(|it| it.resource == *resource && it.host.same_host(host))
+    }
+
+    pub(crate) fn can_leave_behind(&self, name: &VolumeName, job_id: u32) -> bool {
+        self.group(&name.group).is_ok()
+            && self.volume(&name.left_behind(job_id)).is_none()
+            && self.volume(name).is_some_and(|it| !it.is_open)
     }
 
     /// Whether drbd.conf puts a resource on the volume.
@@ -384,12 +442,29 @@ impl Survey {
             .collect()
     }
 
+    /// A host may know a domU only from the list of its home.
     pub(crate) fn domus_on(&self, layout: &ResourceLayout) -> Vec<DomuName> {
-        unique(
-            self.configs_on(layout)
-                .into_iter()
-                .map(|config| config.domu.clone()),
-        )
+        let mut domus = Vec::from_iter(self.configs_on(layout).iter().map(|it| it.domu.clone()));
+        let hosts = layout.sites.iter().filter_map(|site| self.find(&site.host));
+        for (domu, records) in hosts.flat_map(|host| &host.domus).flatten() {
+            let mut listed = records
+                .in_lists
+                .iter()
+                .filter(|(it, _)| layout.has_host(it));
+            if listed.any(|(_, it)| !it.is_removed && it.has_any_of(&[&layout.name])) {
+                domus.push(domu.clone());
+            }
+        }
+        unique(domus)
+    }
+
+    /// The disk of that name, or else those of the domU of that name.
+    pub(crate) fn disks_called(&self, name: &ResourceName) -> Vec<ResourceName> {
+        let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
+        if jobs.any(|it| it.resource == *name) || self.disks().iter().any(|it| it.name == *name) {
+            return vec![name.clone()];
+        }
+        self.disks_of_namesake(name).into_iter().cloned().collect()
     }
 
     /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.
@@ -426,13 +501,37 @@ impl Survey {
         sites.into_iter().filter_map(size_on).max()
     }
 
-    /// Each unfinished job once.
+    /// Each unfinished job once. The host that a replica leaves may have missed a change of it.
     pub(crate) fn jobs(&self) -> Vec<&DiskJob> {
         let mut jobs = BTreeMap::new();
-        for job in self.hosts.iter().flat_map(|host| &host.jobs) {
-            jobs.insert((&job.domus, &job.resource, job.id), job);
+        for host in &self.hosts {
+            for job in host.jobs.iter().filter(|job| !self.is_stale(job, host)) {
+                let known = jobs.entry((&job.resource, job.id)).or_insert(job);
+                if job.site(&host.host).is_some() {
+                    *known = job;
+                }
+            }
         }
-        jobs.into_values().collect()
+        let mut jobs = Vec::from_iter(jobs.into_values());
+        jobs.sort_by_key(|job| &job.domus);
+        jobs
+    }
+
+    /// Whether the disk has moved away from a host since it saved the job, which has thus ended.
+    pub(crate) fn is_stale(&self, job: &DiskJob, holder: &HostDisks) -> bool {
+        let earlier = last_move_number(&job.former_replicas, &job.resource);
+        self.hosts.iter().any(|witness| {
+            let record = witness.former_replica(&job.resource, &holder.host);
+            let Some(record) = record.filter(|it| it.move_number > earlier) else {
+                return false;
+            };
+            if witness.host == holder.host {
+                return record.has_old_copy;
+            }
+            let layout = witness.own_layout(&job.resource);
+            layout.is_some_and(|it| !it.has_host(&holder.host))
+                && witness.jobs.iter().all(|it| it.id != job.id)
+        })
     }
 
     /// Whether the replicas have to be compared before this growing is done.

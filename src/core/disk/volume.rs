@@ -88,6 +88,14 @@ impl VolumeName {
         self.with_suffix(LEFT, job_id)
     }
 
+    pub(crate) fn before_it_was_left(&self) -> VolumeName {
+        let name = self.name.rsplit_once(LEFT).map_or(&*self.name, |it| it.0);
+        VolumeName {
+            group: self.group.clone(),
+            name: name.to_string(),
+        }
+    }
+
     fn with_suffix(&self, word: &str, job_id: u32) -> VolumeName {
         VolumeName {
             group: self.group.clone(),
@@ -127,6 +135,13 @@ pub(crate) const LEFT_BEHIND_TAG: &str = "xen-drbd-left";
 impl LvmVolume {
     pub(crate) fn was_made_by(&self, job_id: u32) -> bool {
         self.tags.contains(&tag_of_job(job_id))
+    }
+
+    /// Whether it still has its temporary name, and so has never been a replica.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        let suffix = |id: u32| format!("{NEW}{id:08x}");
+        self.abandoning_job()
+            .is_some_and(|id| self.name.name.ends_with(&suffix(id)))
     }
 
     /// The job that has left it behind, or has not completed it. The name alone could be an

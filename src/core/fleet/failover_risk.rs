@@ -158,7 +158,7 @@ impl FailoverObstacle {
         })
     }
 
-    fn describe(&self) -> Message {
+    pub(crate) fn describe(&self) -> Message {
         match self {
             FailoverObstacle::NoStandby => msg!("no other host has its disks"),
             FailoverObstacle::NoAnswer(host) => msg!("{} does not answer", host),

@@ -87,6 +87,7 @@ pub(crate) use diagnosis::running_twice_warning;
 pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use failed_disk::failed_disk_problem;
+pub(crate) use failover_risk::FailoverObstacle;
 pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use location::Location;

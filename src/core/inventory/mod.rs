@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod damage;
 mod links;
 mod merge;
+mod moved_disks;
 pub mod notifier;
 pub mod xendomains;
 
@@ -446,6 +447,12 @@ impl HostProblem {
             domu
         );
         HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
+    }
+
+    /// The problem of a host that has this record about itself.
+    pub(crate) fn of_old_copy(record: &FormerReplica) -> HostProblem {
+        let mut note = record.note();
+        HostProblem::new(note.what, note.advice.pop())
     }
 
     /// Whether the host lacks files that `init` gets back from the others.

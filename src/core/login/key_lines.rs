@@ -9,6 +9,7 @@ pub(crate) const FLEET_OPTION: &str = "--fleet";
 
 /// Put before a line that `setup ALL` has taken out of use.
 const REPLACED: &str = "# replaced by setup ALL: ";
+const RETIRED: &str = "# retired by setup ALL: ";
 
 /// What a migration key may ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,6 +115,18 @@ pub(crate) fn with_fleet_key(
         changed.extend(format!("{new_line}\n").bytes());
     }
     Some(changed)
+}
+
+/// The file in which the lines of `peer` have become comments.
+pub(crate) fn without_keys_of(file: &[u8], peer: &HostName) -> Vec<u8> {
+    let mut changed = Vec::new();
+    for bytes in file.split_inclusive(|byte| *byte == b'\n') {
+        if is_line_of(&String::from_utf8_lossy(bytes), peer) {
+            changed.extend(RETIRED.bytes());
+        }
+        changed.extend(bytes);
+    }
+    changed
 }
 
 /// Whether the file admits the peer, but does not let it pass commands.

@@ -40,6 +40,7 @@ pub(crate) use writing::scope_word;
 
 use crate::core::absence::SurvivorView;
 use crate::core::action::{Action, ReceiveChecks};
+use crate::core::former_replica::MoveNews;
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
@@ -109,6 +110,8 @@ pub enum RequestKind {
     Absences(Vec<SurvivorView>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate { resource: ResourceName },
+    /// `disk move` has replaced the replica of this host. Releases before 0.7.0 refuse this verb.
+    Moved(MoveNews),
     /// Do these steps of a migration that the peer controls.
     RunActions {
         domu: DomuName,

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
+use crate::core::former_replica::MoveNews;
 use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
@@ -122,6 +123,13 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("outdate", [resource]) => {
             let resource = resource.parse().ok()?;
             Some(RequestKind::Outdate { resource })
+        }
+        ("moved", [resource, number, hosts @ ..]) if !hosts.is_empty() => {
+            Some(RequestKind::Moved(MoveNews {
+                resource: resource.parse().ok()?,
+                move_number: number.parse().ok()?,
+                now_on: parse_each(hosts)?,
+            }))
         }
         (_, [domu, words @ ..]) => parse_domu_request(verb, domu.parse().ok()?, words),
         _ => None,

@@ -49,6 +49,12 @@ impl fmt::Display for Request {
                 format!("absences{}", with_spaces(&words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
+            RequestKind::Moved(news) => format!(
+                "moved {} {}{}",
+                news.resource,
+                news.move_number,
+                with_spaces(&news.now_on)
+            ),
             RequestKind::RunActions { domu, actions } => {
                 let words: Vec<String> =
                     actions.iter().filter_map(Action::to_request_word).collect();

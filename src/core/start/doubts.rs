@@ -3,10 +3,11 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::former_replica::FormerReplica;
 use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::notes::AbandonedData;
-use crate::core::start::{StartCause, StartFacts};
+use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
 use crate::msg;
 
@@ -18,6 +19,8 @@ pub enum DiskDoubt {
     Mapping { path: String, fault: MappingFault },
     /// The disk once more holds the old data that a failover has abandoned.
     OldData(AbandonedData),
+    /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
+    OldCopy(FormerReplica),
     /// The path of a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
     /// The config has a disk of another domU, as this sentence says.
@@ -46,6 +49,7 @@ impl DiskDoubt {
                 why
             ),
             DiskDoubt::OldData(old) => old.describe(),
+            DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::FenceMayStand(peer) => msg!(
                 "this host has not joined the cluster, and {} may still count it as fenced",
                 peer
@@ -72,7 +76,7 @@ impl DiskDoubt {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
             DiskDoubt::DiskOfOther(_) => is_named_in_failover,
-            DiskDoubt::FenceMayStand(_) => false,
+            DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
@@ -81,6 +85,20 @@ impl DiskDoubt {
             }
         }
     }
+}
+
+/// Leaves a domU alone whose disk here is an old copy. No waiting and no failover would help.
+pub(super) fn check_no_old_copy(facts: &StartFacts<'_>) -> Result<(), Decision> {
+    for doubt in facts.doubts {
+        if let DiskDoubt::OldCopy(record) = doubt {
+            return Err(Decision::LeftAlone(NoStartReason {
+                evidence: record.note(),
+                is_healthy: false,
+                is_stopped_on_purpose: false,
+            }));
+        }
+    }
+    Ok(())
 }
 
 /// The first doubt that forbids this start.
@@ -100,6 +118,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
         DiskDoubt::FenceMayStand(peer) => OwnCommand::Ping(peer.as_str()).as_see(),
+        DiskDoubt::OldCopy(record) => return Some(record.note()),
         DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),
     };
     Some(Note::new(doubt.describe(), [advice]))

@@ -23,12 +23,13 @@ pub(crate) use transitive::ask_transitively;
 
 use super::{dependents, local};
 use crate::core::fleet::{Fleet, HostAnswer};
-use crate::core::inventory::{Inventory, InventoryScope, hosts_that_may_have_domus};
+use crate::core::inventory::{HostProblem, Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
 use crate::host::store::{domu_notes, remembered_fleet};
@@ -200,7 +201,13 @@ pub(crate) fn ask_with_optional_hosts(
         .retain(|result| fleet.has_answered(&result.witness) && fleet.may_be_dead(&result.host));
     fleet.probe_results = peers.probe_results;
     declarations::end_for_responding_hosts(system, &mut fleet);
+    let (here, answers) = (&fleet.here, fleet.others.iter().flat_map(|it| &it.answer));
+    old_copies::learn_from_answers(system, &here.host, &here.configured, answers);
+    drop_old_copies_of_others(&mut fleet);
     if request.scopes.iter().all(|scope| scope.domus.is_empty()) {
+        // No plan may count on them. For a domU that is named, the gate says why it cannot start.
+        let records = old_copies::in_inventory(system, &fleet.here);
+        fleet.here.drop_old_copies(&records);
         fleet.here.remembered =
             memory::remember_answers(system, &fleet.here.host, &fleet.inventories());
         // Only an old record may have named it, which the answers have just corrected.
@@ -215,6 +222,22 @@ pub(crate) fn ask_with_optional_hosts(
         fleet.need_last_hosts_of_unseen_domus();
     }
     fleet
+}
+
+/// A host that is back may not have heard yet that its replicas have moved.
+fn drop_old_copies_of_others(fleet: &mut Fleet) {
+    for position in 0..fleet.others.len() {
+        let Ok(former) = &fleet.others[position].answer else {
+            continue;
+        };
+        let records = former.unknown_old_copies(&fleet.inventories());
+        if let Ok(former) = &mut fleet.others[position].answer {
+            former.drop_old_copies(&records);
+            former
+                .problems
+                .extend(records.iter().map(HostProblem::of_old_copy));
+        }
+    }
 }
 
 /// Asks each host that has answered whether it can reach the `silent` ones. One that is reached

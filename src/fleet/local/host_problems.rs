@@ -51,7 +51,7 @@ impl LocalStatus {
     /// * failed disks of domUs that are not listed,
     /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
-    /// * unfinished work of `disk`,
+    /// * unfinished work of `disk`, old copies, and domUs with their disks on different standbys,
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
     /// * domUs in login sessions.
@@ -59,8 +59,12 @@ impl LocalStatus {
         let mut problems = self.failed_disk_problems();
         problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
-        problems.extend(disk_jobs::problems(system));
         problems.extend(growing_disks::problems(system));
+        let here = &self.fleet.here;
+        problems.extend(disk_jobs::problems(&here.unfinished_disks));
+        problems.extend(self.old_copies.iter().map(HostProblem::of_old_copy));
+        problems.extend(here.old_copy_problems());
+        problems.extend(here.split_disk_problems());
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             let own_list = self.host_state.own_list(system);

@@ -20,6 +20,7 @@ use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::fleet::{Domu, Fleet};
+use crate::core::former_replica::FormerReplica;
 use crate::core::inventory::{InventoryScope, UnmanagedDomain};
 use crate::core::names::{DomuName, join};
 use crate::core::snapshot::DomuSnapshot;
@@ -27,6 +28,7 @@ use crate::core::status_file::MigrationState;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
+use crate::host::old_copies;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::{SleepEnd, System};
@@ -39,6 +41,8 @@ pub(crate) struct LocalStatus {
     pub fleet: Fleet,
     /// The domUs that were inspected.
     listed: Vec<DomuName>,
+    /// The replicas that have moved away while this host was dead. They are not in the inventory.
+    old_copies: Vec<FormerReplica>,
 }
 
 impl LocalStatus {
@@ -78,12 +82,15 @@ impl LocalStatus {
     fn without_snapshots(
         context: Context<'_>,
         host_state: HostState,
-        listed: Vec<DomuName>,
+        mut listed: Vec<DomuName>,
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         let asker = None;
         let mut inventory =
             own_inventory::from_host_state(context, host_state.clone(), scope, asker)?;
+        let old_copies = old_copies::all(context.system, &host_state.host, &host_state.drbd);
+        let gone = inventory.drop_old_copies(&old_copies);
+        listed.retain(|domu| !gone.contains(domu));
         // On a shared resource DRBD's roles do not show who uses a disk, so the users are listed.
         if host_state.has_shared_guests(context.system) {
             inventory.disk_users = host_state.disk_users(context.system).to_vec();
@@ -92,6 +99,7 @@ impl LocalStatus {
             host_state,
             fleet: Fleet::local(inventory),
             listed,
+            old_copies,
         })
     }
 

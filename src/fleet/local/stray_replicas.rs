@@ -136,7 +136,9 @@ impl LocalStatus {
     fn stray_replicas(&self) -> Vec<&Replica> {
         let snapshots = &self.fleet.here.snapshots;
         let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
-        let listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
+        let mut listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
+        // These have a problem of their own.
+        listed.extend(self.old_copies.iter().map(|it| &it.resource));
         self.host_state
             .drbd
             .replicas

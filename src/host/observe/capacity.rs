@@ -4,6 +4,7 @@
 //! With that, other code can tell whether this host could take over the domUs of a host that dies.
 //! An **obstacle** is a reason why a domU could not start here, however much memory is free.
 
+use crate::core::domu_config::DrbdUse;
 use crate::core::domu_config::settings::Settings;
 use crate::core::inventory::Inventory;
 use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
@@ -13,6 +14,7 @@ use crate::core::needs::Needs;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
+use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::{details, pci};
@@ -64,6 +66,50 @@ impl HostState {
             interfaces: self.interfaces.clone(),
             configs,
         }
+    }
+
+    /// What a start from the config at `path` would need, once this host has its disks on DRBD.
+    pub(crate) fn needs_without_drbd_disks(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        path: &str,
+    ) -> DomuStartNeeds {
+        let file = ConfigText::open(system, path).into_iter().collect();
+        let read = self.config_reader.read(system, self.toolstack, file).pop();
+        let Some((_, Ok(mut config))) = read else {
+            return DomuStartNeeds {
+                obstacle: Some(msg!("the config of {} has an error", domu)),
+                ..DomuStartNeeds::default()
+            };
+        };
+        let uses = Vec::from_iter(config.disks.iter().flat_map(|disk| disk.drbd_use()));
+        config
+            .disks
+            .retain(|disk| matches!(disk.drbd_use(), Ok(DrbdUse::Plain(_))));
+        let snapshot = ConfigSnapshot {
+            path: path.to_string(),
+            digest: String::new(),
+            read_error: None,
+            requirements: Some(self.requirements_of_config(system, &config)),
+            settings: Some(config.settings),
+            rivals: None,
+            has_foreign_disk: false,
+        };
+        let mut needs = self.start_needs(system, domu, &snapshot, &OnceCell::new());
+        let by_script =
+            |it: &DrbdUse| matches!(it, DrbdUse::Resource(_) | DrbdUse::ResourceVolume(..));
+        if uses.iter().any(by_script) {
+            needs.obstacle = needs.obstacle.or(missing_script(system));
+        }
+        needs
+    }
+
+    /// `pv`, `pvh` or `hvm`, for a domU that runs here.
+    pub(crate) fn guest_type(&self, system: &dyn System, domu: &DomuName) -> Option<String> {
+        let domain = self.domains.iter().find(|it| it.name == domu.as_str())?;
+        let mut all = self.stored_configs_of_all_domains(system).iter();
+        all.find(|it| it.id == Some(domain.id))?.kind.clone()
     }
 
     /// What a start from this config would need here, and what would be in its way.
@@ -159,10 +205,16 @@ impl HostState {
 fn why_start_would_fail(system: &dyn System, requirements: &ConfigRequirements) -> Option<Message> {
     let mut disks = requirements.disks.iter();
     let needs_script = disks.any(|disk| disk.promoter == Promoter::HotplugScript);
-    if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
-        return Some(msg!("there is no {}", BLOCK_DRBD));
-    }
-    requirements.obstacle.as_ref().map(Message::plain)
+    let obstacle = requirements.obstacle.as_ref().map(Message::plain);
+    needs_script
+        .then(|| missing_script(system))
+        .flatten()
+        .or(obstacle)
+}
+
+fn missing_script(system: &dyn System) -> Option<Message> {
+    let is_missing = system.access(Path::new(BLOCK_DRBD)).is_err();
+    is_missing.then(|| msg!("there is no {}", BLOCK_DRBD))
 }
 
 /// The domUs that have a config here, or are in a list that another host has sent.

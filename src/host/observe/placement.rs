@@ -134,7 +134,7 @@ impl HostState {
     }
 
     /// Whether the domU's entry in the table here has `--ignore disks`.
-    pub(super) fn entry_ignores_disks(&self, domu: &DomuName) -> bool {
+    pub(in crate::host) fn entry_ignores_disks(&self, domu: &DomuName) -> bool {
         let entry = self.table.entry(domu);
         entry.is_some_and(|entry| self.has_ignore_disks_option(&entry.options))
     }

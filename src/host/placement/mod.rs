@@ -8,6 +8,7 @@
 //! `save…` take what was decided already.
 
 mod catch_up;
+pub(crate) mod replica_move;
 
 pub(crate) use catch_up::relocate_takeovers;
 

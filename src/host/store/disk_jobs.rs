@@ -41,8 +41,7 @@ pub(crate) fn remove(system: &dyn System, name: &str) -> Result<(), Message> {
 }
 
 /// One for each command.
-pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
-    let jobs: Vec<UnfinishedDisk> = read_all(system);
+pub(crate) fn problems(jobs: &[UnfinishedDisk]) -> Vec<HostProblem> {
     let mut problems = Vec::new();
     for command in unique(jobs.iter().map(|job| &job.command)) {
         let its_jobs = jobs.iter().filter(|job| job.command == *command);

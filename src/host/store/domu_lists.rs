@@ -166,6 +166,25 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
     Ok(())
 }
 
+/// Takes a domU out of the list of a host, because one of the two no longer has its disks.
+pub(crate) fn drop_record(
+    system: &dyn System,
+    sender: &HostName,
+    domu: &DomuName,
+) -> Result<(), Message> {
+    let _lock = lock_received(system)?;
+    for (host, mut list) in all_received(system) {
+        if host.same_host(sender)
+            && let Some(record) = list.domus.remove(domu)
+        {
+            let mut configs = received_configs(system, &host);
+            configs.retain(|digest, _| record.config.iter().all(|it| it.digest != *digest));
+            save_received(system, &host, &list, &configs)?;
+        }
+    }
+    Ok(())
+}
+
 /// Marks a domU as removed in the received lists, and removes the texts of its config. Its records
 /// stay, as they do when the sender removes a domU, so that a failover can tell a removed domU from
 /// one that was never listed.

@@ -18,12 +18,26 @@ pub(crate) fn read(system: &dyn System) -> Vec<FormerReplica> {
     serde_json::from_slice(&bytes).unwrap_or_default()
 }
 
+/// Saves a record in place of that for the same resource and host.
 pub(crate) fn save(system: &dyn System, former: FormerReplica) -> Result<(), Message> {
+    update(system, |all| {
+        all.retain(|it| it.resource != former.resource || it.host != former.host);
+        all.push(former);
+    })
+}
+
+pub(crate) fn update(
+    system: &dyn System,
+    change: impl FnOnce(&mut Vec<FormerReplica>),
+) -> Result<(), Message> {
     let limit = Duration::from_secs(10);
     let _lock = brief_lock(system, "former-replicas", "writing former replicas", limit)?;
-    let mut all = read(system);
-    all.retain(|it| it.resource != former.resource || it.host != former.host);
-    all.push(former);
+    let before = read(system);
+    let mut all = before.clone();
+    change(&mut all);
+    if all == before {
+        return Ok(());
+    }
     let saved = system.replace(Path::new(PATH), &serde_json::to_vec(&all)?);
     saved.map_err(|why| msg!("{}: {}", PATH, why))
 }

@@ -151,6 +151,7 @@ fn events_around_steps(lab: &Lab, whole: &Ran) -> BTreeSet<u64> {
         "run drbdadm -c - ",
         "run ip ",
         "run stat ",
+        "run xen-cpuid ",
         "run drbdsetup show",
         "run drbdsetup events2",
         "run drbdadm dump-xml",

@@ -12,6 +12,7 @@ pub(super) mod switches;
 mod watchdog;
 
 use super::all_hosts::FleetSetup;
+use super::retired::Retirement;
 use super::steps::{SetupStep, StepReport};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::advice::Advice;
@@ -24,7 +25,7 @@ use crate::core::cluster::watchdog::XEN_DRIVER;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, join, unique};
+use crate::core::names::{HostName, has_host, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::msg;
@@ -40,9 +41,17 @@ const JOIN_LIMIT: Duration = Duration::from_secs(240);
 /// The size that `corosync-keygen` gives the key.
 const KEY_BYTES: usize = 256;
 
-pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandResult {
+pub(super) fn set_up(
+    setup: &mut FleetSetup<'_>,
+    args: &SetupArgs,
+    retirement: &mut Retirement<'_>,
+) -> CommandResult {
     let context = setup.context;
-    let facts = inspect(setup)?;
+    let mut facts = inspect(setup)?;
+    let leaving = retirement.reached_hosts();
+    for (_, member) in &mut facts.0 {
+        member.online_nodes.retain(|it| !has_host(&leaving, it));
+    }
     let mut wish = ClusterWish {
         watchdog: args.watchdog,
         qdevice: None,
@@ -72,8 +81,15 @@ pub(super) fn set_up(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
     }
     let again = Advice::If(msg!("that is resolved"), command.to_string());
     let incomplete = Note::new(msg!("The set-up is not complete."), [again]);
+    if !retirement.leave_cluster() {
+        return Err(failed(incomplete.to_message()));
+    }
     install(setup, args, &facts, &config, signer.as_ref())
         .map_err(|failure| failure.with_cause(incomplete))?;
+    retirement.drop_keys(setup);
+    if setup.has_problems {
+        return Err(failed(msg!("The set-up is not complete.")));
+    }
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()

@@ -44,6 +44,9 @@ impl RehearsedGuest<'_, '_> {
     /// Plans the failover on each survivor. `orphan` is `None` if no survivor has anything of the
     /// dead host's guests.
     pub(super) fn fate(&self, orphan: Option<&Domu<'_>>) -> GuestFate {
+        if self.has_split_disks() {
+            return GuestFate::StaysDown(FailoverObstacle::NoStandby);
+        }
         let Some(orphan) = orphan else {
             return self.fate_if_no_survivor_tries();
         };
@@ -61,6 +64,16 @@ impl RehearsedGuest<'_, '_> {
             return self.fate_if_no_survivor_tries();
         }
         GuestFate::StartsOn(starting_hosts)
+    }
+
+    /// Whether other hosts have some of its disks, and none has all. Its own host reports that.
+    fn has_split_disks(&self) -> bool {
+        let Some(runner) = self.domu.on(self.dead) else {
+            return false;
+        };
+        let has_all = |host: &HostName| runner.disks.iter().all(|disk| disk.may_be_on(host));
+        let mut peers = runner.links().flat_map(|link| &link.hosts).peekable();
+        peers.peek().is_some() && !peers.any(has_all)
     }
 
     /// Plans `failover ALL` on the survivor from which `orphan` is seen.

@@ -9,16 +9,13 @@
 
 use crate::core::advice::Advice;
 use crate::core::check::Check;
-use crate::core::cpu::{CpuMismatch, Cpuid};
+use crate::core::cpu::{CpuMismatch, Cpuid, abridged_list};
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Checks, Objection};
 use crate::core::names::join;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, network};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
 use crate::msg;
-
-/// How many missing CPU features a message names.
-const MAX_FEATURES: usize = 6;
 
 impl Checks<'_> {
     /// Checks what keeps the domU from migrating to any host.
@@ -140,36 +137,7 @@ impl Checks<'_> {
                 to
             ),
         };
-        let what = match mismatch {
-            CpuMismatch::Vendor {
-                domu: domu_vendor,
-                host: target_vendor,
-            } => {
-                msg!(
-                    "{} booted on a CPU of {}, {} has {}",
-                    domu,
-                    domu_vendor,
-                    to,
-                    target_vendor
-                )
-            }
-            CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => {
-                let names = abridged_list(&names);
-                msg!(
-                    "the CPU of {} lacks what {} booted with: {}",
-                    to,
-                    domu,
-                    names
-                )
-            }
-            CpuMismatch::HighestLeaf => {
-                msg!(
-                    "the CPU of {} is older than the one that {} booted on",
-                    to,
-                    domu
-                )
-            }
-        };
+        let what = mismatch.describe(domu, to);
         self.add_objection(Check::Cpu, what, Advice::Do(advice));
     }
 
@@ -309,14 +277,6 @@ fn guest_type(here: &DomuSnapshot) -> Option<&str> {
     here.domain_named(DomainNameKind::Plain)?
         .guest_type
         .as_deref()
-}
-
-fn abridged_list(names: &[&str]) -> String {
-    if names.len() > MAX_FEATURES {
-        format!("{}, ...", names[..MAX_FEATURES].join(", "))
-    } else {
-        names.join(", ")
-    }
 }
 
 /// The advice for a file or device of the domU that the target lacks.

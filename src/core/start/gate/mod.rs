@@ -148,6 +148,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
 fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     check_is_managed(facts)?;
     check_has_no_domain(facts)?;
+    doubts::check_no_old_copy(facts)?;
     let resources = own_resources_of(facts.disks);
     let exclusive: Vec<(&ResourceName, Option<&Replica>)> = resources
         .iter()

@@ -149,7 +149,7 @@ impl Lab {
         let status = written.remove("hotplug-status");
         if code == 0 {
             assert_eq!(status.as_deref(), Some("connected"));
-            let device = self.with(|f| xenstore::physical_device(f, disk));
+            let device = self.with(|f| xenstore::physical_device(f, host, disk));
             assert_eq!(written.remove("physical-device"), device);
             return Ok(());
         }

@@ -12,15 +12,15 @@ pub(super) fn backend_path(domain: &Domain, disk: &DomDisk) -> String {
     format!("backend/vbd/{}/{}", domain.id, vdev_number(&disk.vdev))
 }
 
-pub(super) fn physical_device(fleet: &Fleet, disk: &DomDisk) -> Option<String> {
+pub(super) fn physical_device(fleet: &Fleet, host: &str, disk: &DomDisk) -> Option<String> {
     let (resource, volume) = resource_behind(disk, &fleet.resources)?;
-    let minor = fleet.resource(&resource)?.volumes[volume].minor;
+    let minor = fleet.resource(&resource)?.volumes_on(host)[volume].minor;
     Some(format!("93:{minor:x}"))
 }
 
 /// `unlisted`: Dom0 during pygrub, or a domain that is being destroyed.
-pub(super) fn keys(fleet: &Fleet, host: &str, unlisted: Option<&Domain>) -> Keys {
-    let host = fleet.host(host);
+pub(super) fn keys(fleet: &Fleet, host_name: &str, unlisted: Option<&Domain>) -> Keys {
+    let host = fleet.host(host_name);
     let listed = host.domains.iter().map(|domain| (domain, "1"));
     let mut keys = Keys::new();
     for (domain, online) in listed.chain(unlisted.map(|domain| (domain, "0"))) {
@@ -39,7 +39,7 @@ pub(super) fn keys(fleet: &Fleet, host: &str, unlisted: Option<&Domain>) -> Keys
                 keys.insert(format!("{path}/{key}"), value.to_string());
             }
             if disk.state != 0
-                && let Some(device) = physical_device(fleet, disk)
+                && let Some(device) = physical_device(fleet, host_name, disk)
             {
                 keys.insert(format!("{path}/physical-device"), device);
             }

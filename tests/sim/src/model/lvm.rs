@@ -231,7 +231,7 @@ impl Fleet {
             .strip_prefix("/var/lib/drbd/drbd-minor-")?
             .strip_suffix(".lkbd")?;
         let mut own = self.resources.iter().filter(|it| it.is_in_file_of(host));
-        let resource = own.find(|it| it.volumes[0].minor.to_string() == minor)?;
+        let resource = own.find(|it| it.volumes_on(host)[0].minor.to_string() == minor)?;
         let disk = resource.disks_on(host).remove(0);
         Some(format!(
             "{}\t{disk}\n",
@@ -286,7 +286,7 @@ impl Fleet {
             .filter(|it| self.has_storage && it.stacked.is_empty())
         {
             let is_up = resource.on.get(host).is_some_and(|it| it.up);
-            for volume in resource.volumes.iter().filter(|_| is_up) {
+            for volume in resource.volumes_on(host).iter().filter(|_| is_up) {
                 let path = format!("/sys/class/block/drbd{}/size", volume.minor);
                 files.push((path, format!("{}\n", resource.bytes / 512)));
             }

@@ -78,6 +78,25 @@ impl Resource {
         self.on.get(host).is_some_and(|it| !it.is_undefined)
     }
 
+    /// The volumes with the minors that the file of `reader` gives them on `host`.
+    pub fn volumes_in_file(&self, reader: &str, host: &str) -> Vec<VolumeConf> {
+        let mut volumes = self.volumes.clone();
+        for volume in &mut volumes {
+            let own = self.file_of(reader).and_then(|file| {
+                let own = file.hosts.get(host)?.minors.get(&volume.number);
+                own.or(file.inherited.minors.get(&volume.number))
+            });
+            if let Some(minor) = own.filter(|minor| **minor != volume.minor) {
+                (volume.minor, volume.device) = (*minor, format!("/dev/drbd{minor}"));
+            }
+        }
+        volumes
+    }
+
+    pub fn volumes_on(&self, host: &str) -> Vec<VolumeConf> {
+        self.volumes_in_file(host, host)
+    }
+
     pub fn disks_on(&self, host: &str) -> Vec<String> {
         let disk = |volume: &VolumeConf| {
             let named = self

@@ -217,7 +217,7 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool)
             link.seen_role
         ));
     }
-    for (at, volume) in resource.volumes.iter().enumerate() {
+    for (at, volume) in resource.volumes_on(host).iter().enumerate() {
         let head = format!(
             "exists device name:{name} volume:{} minor:{}",
             volume.number, volume.minor
@@ -284,7 +284,7 @@ pub fn events2(fleet: &Fleet, host: &str, resource: &Resource, statistics: bool)
 pub fn status_json(fleet: &Fleet, host: &str, resource: &Resource) -> Option<Value> {
     let replica = resource.on.get(host).filter(|r| r.up)?;
     let devices: Vec<Value> = resource
-        .volumes
+        .volumes_on(host)
         .iter()
         .enumerate()
         .map(|(at, volume)| {
@@ -345,7 +345,7 @@ pub fn proc_drbd(fleet: &Fleet, host: &str) -> String {
         let Some(replica) = resource.on.get(host).filter(|r| r.up) else {
             continue;
         };
-        for (at, volume) in resource.volumes.iter().enumerate() {
+        for (at, volume) in resource.volumes_on(host).iter().enumerate() {
             let Some((_, link)) = peer8(replica) else {
                 continue;
             };

@@ -282,7 +282,7 @@ fn sh(ctx: &Ctx<'_>, command: &str, arguments: &Arguments<'_>) -> Printed {
                 continue;
             }
             for at in volumes(resource, target) {
-                let volume = &resource.volumes[at];
+                let volume = &resource.volumes_on(ctx.host)[at];
                 out += &match command {
                     "sh-dev" => format!("{}\n", volume.device),
                     "sh-minor" => format!("{}\n", volume.minor),

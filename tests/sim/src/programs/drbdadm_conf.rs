@@ -301,7 +301,7 @@ fn xml_host(
     } else {
         format!("    <host name=\"{host}\">\n")
     };
-    for volume in &resource.volumes {
+    for volume in &resource.volumes_in_file(reader, host) {
         // `disk none` is an empty element.
         let disk = if resource.on[host].client {
             ""

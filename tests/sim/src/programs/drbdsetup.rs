@@ -155,7 +155,7 @@ fn meta_data(f: &Fleet, host: &str, command: &str, operands: &[&str]) -> Option<
     let version = f.host(host).drbd;
     let resource = find(f, host, version, operands.first()?)?;
     let replica = resource.on.get(host).filter(|replica| replica.up)?;
-    let mut volumes = resource.volumes.iter();
+    let mut volumes = resource.volumes_on(host).into_iter();
     let (peer, volume) = match (version, operands) {
         (DrbdVersion::V9, [_, node, number]) => {
             let mut hosts = resource.on.iter();
@@ -200,7 +200,7 @@ fn find<'a>(f: &'a Fleet, host: &str, generation: DrbdVersion, word: &str) -> Op
         .find(|r| match generation {
             DrbdVersion::V9 => r.name == word,
             _ => r
-                .volumes
+                .volumes_on(host)
                 .iter()
                 .any(|v| v.minor.to_string() == word || v.device == word),
         })
@@ -509,7 +509,7 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
         "    _this_host {{\n        node-id\t\t\t{};\n",
         replica.node_id
     );
-    for volume in &resource.volumes {
+    for volume in &resource.volumes_on(host) {
         out += &format!(
             "        volume {} {{\n            device\t\t\tminor {};\n            disk\t\t\t\"{}\";\n            meta-disk\t\t\tinternal;\n        }}\n",
             volume.number, volume.minor, volume.disk
@@ -583,7 +583,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
             resource.port
         );
     }
-    for volume in &resource.volumes {
+    for volume in &resource.volumes_on(host) {
         // The options of a disk go with it.
         if replica.is_diskless() {
             out += &format!(
@@ -679,7 +679,7 @@ fn show_json(f: &Fleet, host: &str, resource: &Resource) -> String {
         })
         .collect();
     let volumes: Vec<Value> = resource
-        .volumes
+        .volumes_on(host)
         .iter()
         .map(|v| serde_json::json!({ "volume_nr": v.number, "device_minor": v.minor, "backing-disk": v.disk, "meta-disk": "internal" }))
         .collect();

@@ -12,6 +12,10 @@
 //! [`changes`] turns a [`PlacementEvent`] into a list of writes, which `host/placement` carries
 //! out. For example, a `stop` saves its mark here and on each other host that needs it. If a
 //! *required* write fails, the later ones are not made. After an *optional* one they are.
+//!
+//! [`replica_move`] has the one event that changes the domU's hosts themselves.
+
+pub(crate) mod replica_move;
 
 use crate::core::contact::Ability;
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
@@ -19,6 +23,7 @@ use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::notes::{self, StopMark, Takeover};
 use crate::core::placement::{DesiredState, needed_takeover};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use serde::{Deserialize, Serialize};
 
 /// Something that has happened to a domU.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +68,8 @@ pub(crate) struct OperatorCommand {
 }
 
 /// One change to the files of a host.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum PlacementWrite {
     /// Save this mark, unless a later one is known.
     Mark(StopMark),

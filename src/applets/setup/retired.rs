@@ -1,0 +1,136 @@
+//! Drops a *retired* host in `setup ALL`: `disk move` has taken its replicas, and no drbd.conf and
+//! no table names it any more. That needs the operator's consent, since the machine may come back.
+
+use super::all_hosts::FleetSetup;
+use super::cluster::steps::ClusterStep;
+use super::steps::SetupStep;
+use super::way_back::authorized_keys_path;
+use crate::cli::xen_migrate::SetupArgs;
+use crate::core::command::OwnCommand;
+use crate::core::login::key_lines::without_keys_of;
+use crate::core::message::Message;
+use crate::core::names::{HostName, has_host, unique};
+use crate::host::act::services::{read, write};
+use crate::host::store::{domu_lists, former_replicas};
+use crate::msg;
+use crate::system::System;
+
+/// The hosts that the operator has agreed to drop.
+pub(super) struct Retirement<'a> {
+    pub hosts: Vec<HostName>,
+    /// Those of them that answer.
+    reached: FleetSetup<'a>,
+}
+
+impl<'a> Retirement<'a> {
+    /// Names the retired hosts, and with `--install` asks about each. Changes nothing.
+    pub(super) fn agree(setup: &FleetSetup<'a>, args: &SetupArgs) -> Retirement<'a> {
+        let context = setup.context;
+        let mut retirement = Retirement {
+            hosts: Vec::new(),
+            reached: FleetSetup::without_hosts(context),
+        };
+        // A host that was missed may still name it.
+        if setup.has_problems {
+            return retirement;
+        }
+        for host in &setup.former_hosts {
+            let answer = setup.describe(host, args.program.as_ref()).ok();
+            let fleet = setup.host_names();
+            let peers = answer.as_ref().map_or(&[][..], |(_, report)| &report.peers);
+            // It has replicas with further hosts.
+            if peers
+                .iter()
+                .any(|peer| !has_host(&fleet, peer) && !has_host(&setup.former_hosts, peer))
+            {
+                continue;
+            }
+            if !peers.is_empty() {
+                let cleanup = OwnCommand::MoveDisk {
+                    name: "ALL",
+                    from: host,
+                    to: None,
+                };
+                context.out(msg!(
+                    "{} cannot be retired while it has old copies.\n  {}",
+                    host,
+                    cleanup.as_fix_if(msg!("it is to go")).to_message()
+                ));
+                continue;
+            }
+            context.out(msg!(
+                "{} is retired: its replicas have moved, and no host names it any more.",
+                host
+            ));
+            let question = msg!("Drop its keys, and take it out of the fleet? [y/N]");
+            if args.install && (args.yes || context.console.confirm(&question) == Some(true)) {
+                retirement.hosts.push(host.clone());
+                if let Some((found, _)) = answer {
+                    retirement.reached.add_host(found);
+                }
+            } else {
+                context.out(msg!(
+                    "It keeps its keys. To drop them, add: {}",
+                    if args.install { "--yes" } else { "--install" }
+                ));
+            }
+        }
+        retirement
+    }
+
+    /// Those that can be taken out of the cluster from here.
+    pub(super) fn reached_hosts(&self) -> Vec<HostName> {
+        self.reached.host_names()
+    }
+
+    /// Stops and removes the cluster on those that answer. Returns whether that has worked.
+    pub(super) fn leave_cluster(&mut self) -> bool {
+        for step in [ClusterStep::StopPacemaker, ClusterStep::Remove] {
+            if !self.reached.has_problems {
+                self.reached
+                    .on_each_host(|_| SetupStep::Cluster(step.clone()));
+            }
+        }
+        !self.reached.has_problems
+    }
+
+    pub(super) fn drop_keys(&self, setup: &mut FleetSetup<'_>) {
+        if self.hosts.is_empty() {
+            return;
+        }
+        setup.on_each_host(|_| SetupStep::Retire(self.hosts.clone()));
+        for host in self.hosts.iter().filter(|_| !setup.has_problems) {
+            setup
+                .context
+                .out(msg!("{} is dropped. Switch it off permanently.", host));
+        }
+    }
+}
+
+/// The hosts that this one has had replicas with, and has not dropped.
+pub(super) fn former_hosts(system: &dyn System) -> Vec<HostName> {
+    let records = former_replicas::read(system).into_iter();
+    unique(
+        records
+            .filter(|it| !it.is_retired && it.now_on.is_empty())
+            .map(|it| it.host),
+    )
+}
+
+/// This host's part. The records come last, so that a failure is asked about again.
+pub(super) fn drop_here(system: &dyn System, host: &HostName) -> Result<(), Message> {
+    let path = authorized_keys_path(system);
+    let before = read(system, &path)?.unwrap_or_default();
+    let after = without_keys_of(&before, host);
+    if after != before {
+        write(system, &path, &after)?;
+        system.log(&format!("setup: {host} is retired, and its key is dropped"));
+    }
+    domu_lists::discard_received(system, host)?;
+    former_replicas::update(system, |all| {
+        for record in all.iter_mut().filter(|it| it.host.same_host(host)) {
+            record.is_retired = true;
+            record.needs_outdating = false;
+        }
+    })
+}

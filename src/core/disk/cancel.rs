@@ -1,0 +1,137 @@
+//! `disk cancel`: gives up an unfinished job, if the disk is in order without the rest of it.
+
+use super::job::{DiskJob, DiskWork, Relocation};
+use super::new_replica::has_final_conf;
+use super::permit::has_given_up;
+use super::removal::{Removal, check_is_unused};
+use super::survey::Survey;
+use super::volume::VolumeName;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::size::Size;
+use crate::msg;
+
+/// One plan for each saved job on a disk that `is_meant`.
+pub(crate) fn plan(
+    is_meant: impl Fn(&DiskJob) -> bool,
+    survey: &Survey,
+) -> Result<Vec<Removal>, Note> {
+    let current = survey.jobs();
+    let saved = survey.hosts.iter().flat_map(|host| &host.jobs);
+    let mut removals: Vec<Removal> = Vec::new();
+    for job in current.iter().copied().chain(saved) {
+        let is_planned = |it: &Removal| it.job.id == job.id && it.job.resource == job.resource;
+        if !is_meant(job) || removals.iter().any(is_planned) {
+            continue;
+        }
+        let headline = msg!("Give up for {}: {}", job.resource, job.command);
+        let mut removal = Removal::new(headline, &job.resource, job.id);
+        if current.contains(&job) {
+            take_back(job, &mut removal, survey).map_err(|why| with_way_on(why, job))?;
+        }
+        for host in survey.hosts.iter().rev() {
+            let own = host.jobs.iter();
+            let own = own.filter(|it| it.id == job.id && it.resource == job.resource);
+            removal
+                .forgotten
+                .extend(own.map(|it| (host.host.clone(), it.clone())));
+        }
+        removals.push(removal);
+    }
+    Ok(removals)
+}
+
+fn with_way_on(why: Note, job: &DiskJob) -> Note {
+    let what = msg!(
+        "The work on the disk {} cannot be given up: {}",
+        job.resource,
+        why.what
+    );
+    let finish = Advice::If(msg!("it can go on"), job.command.clone());
+    Note::new(what, [finish].into_iter().chain(why.advice))
+}
+
+fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
+    match &job.work {
+        DiskWork::Add(_) => take_back_add(job, removal, survey)?,
+        DiskWork::Grow(size) => check_has_not_grown(job, *size, survey)?,
+        DiskWork::Move(relocation) if !relocation.is_cleanup => {
+            take_back_move(job, relocation, removal, survey)?
+        }
+        // These only work on a copy that does not count.
+        DiskWork::Move(_) | DiskWork::Rebuild(_) => {}
+    }
+    for host in job.hosts().iter().filter(|it| survey.find(it).is_none()) {
+        removal.repeat_when_up(host, OwnCommand::CancelDiskJob(&job.resource));
+    }
+    Ok(())
+}
+
+fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
+    let mut hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
+    // From then on a domU may use it, also on a host that is not seen.
+    if hosts.any(|host| has_final_conf(job, host)) {
+        for site in &job.sites {
+            if !survey.counts_as_dead(&site.host) {
+                survey.host(&site.host)?;
+            }
+        }
+        check_is_unused(&job.resource, &job.sites, survey)?;
+    }
+    leave_new_volumes(job, removal, survey)
+}
+
+fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
+    for site in job.new_sites() {
+        let Some(host) = survey.find(&site.host) else {
+            continue;
+        };
+        let volumes = site.volumes.iter();
+        let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+        volumes.retain(|name| host.volume(name).is_some_and(|it| it.was_made_by(job.id)));
+        removal.take_from(host, volumes, has_final_conf(job, host))?;
+    }
+    Ok(())
+}
+
+/// The metadata of an extended volume is not at its end until DRBD has grown too.
+fn check_has_not_grown(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let host = survey.host(&site.host)?;
+        let name = VolumeName::of_path(&site.volumes[0].disk);
+        let volume = name.and_then(|name| host.volume(&name));
+        if volume.is_some_and(|it| it.size > size) || survey.owes_verify(job) {
+            return Err(msg!("its volume on {} has been extended", site.host).into());
+        }
+    }
+    Ok(())
+}
+
+fn take_back_move(
+    job: &DiskJob,
+    relocation: &Relocation,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let (resource, from, to) = (&job.resource, &relocation.from.host, &relocation.to);
+    for site in job.staying_sites() {
+        survey.host(&site.host)?;
+    }
+    if has_given_up(job, from, survey) {
+        let onward = OwnCommand::MoveDisk {
+            name: resource.as_str(),
+            from: to,
+            to: Some(from),
+        };
+        return Err(Note::new(
+            msg!("{} has taken the place of {} already", to, from),
+            [onward.as_fix_if(msg!("the replica is to go back"))],
+        ));
+    }
+    let old = survey.find(from);
+    if old.is_some_and(|it| it.own_layout(resource).is_none()) {
+        let rebuild = format!("xen-migrate disk rebuild {resource} --on {from}");
+        removal.advice.push(Advice::Then(rebuild));
+    }
+    leave_new_volumes(job, removal, survey)
+}

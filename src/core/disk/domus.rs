@@ -1,0 +1,281 @@
+//! Turns what a move changes for each of its domUs into steps. [`ReplicaMove`] decides on that.
+
+use super::edit::FileChange;
+use super::job::{DiskJob, DiskStep, DiskTask, Relocation};
+use super::survey::{HostDisks, Survey, busy_domu};
+use crate::core::advice::Note;
+use crate::core::lifecycle::events::replica_move::{DomuHost, MoveWrite, MoveWrites, ReplicaMove};
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::msg;
+
+/// The move as one of its domUs sees it. Without the hosts that have another guest of that name,
+/// and `None` if a staying host has a release that cannot take part.
+fn move_of<'a>(
+    domu: &'a DomuName,
+    job: &'a DiskJob,
+    relocation: &'a Relocation,
+    survey: &'a Survey,
+) -> Option<ReplicaMove<'a>> {
+    let mut staying = Vec::new();
+    for site in job.staying_sites().filter(|site| site.has_disks()) {
+        staying.push(survey.find(&site.host)?.domu(domu)?);
+    }
+    let on = |host: &HostName| survey.find(host)?.domu(domu);
+    let former = on(&relocation.from.host);
+    let configs = staying
+        .iter()
+        .chain(&former)
+        .flat_map(|it| &it.records.config);
+    let configs = Vec::from_iter(configs.filter(|it| it.resources.contains(&job.resource)));
+    let has_same_guest = |host: &DomuHost<'_>| {
+        let own = host.records.config.as_ref();
+        own.is_none_or(|own| configs.iter().any(|it| own.shares_a_disk_with(it)))
+    };
+    staying.retain(has_same_guest);
+    Some(ReplicaMove {
+        domu,
+        from: &relocation.from.host,
+        former: former.filter(has_same_guest),
+        staying,
+        new: on(&relocation.to).filter(|it| !relocation.is_cleanup && has_same_guest(it)),
+        is_cleanup: relocation.is_cleanup,
+    })
+}
+
+fn moves_of<'a>(
+    job: &'a DiskJob,
+    relocation: &'a Relocation,
+    survey: &'a Survey,
+) -> impl Iterator<Item = ReplicaMove<'a>> {
+    let domus = job.domus.iter();
+    domus.filter_map(|domu| move_of(domu, job, relocation, survey))
+}
+
+/// Checks that the old host, if it is alive, keeps no domU that the move cannot give a new home.
+pub(super) fn check_can_part(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let from = &relocation.from.host;
+    let Some(leaving) = survey.find(from) else {
+        return Ok(());
+    };
+    for domu in job
+        .domus
+        .iter()
+        .filter(|it| leaving.kept_domus.contains(it))
+    {
+        let event = move_of(domu, job, relocation, survey);
+        let former = event.as_ref().and_then(|it| it.former);
+        let state_entry = former.and_then(|it| it.records.state_entry.as_ref());
+        if state_entry.is_some_and(|it| it.is_unfinished()) {
+            return Err(busy_domu(domu, from).into());
+        }
+        // The way back to its home may lead through that host.
+        if former.is_none() || state_entry.is_some_and(|it| !it.home_for(from).same_host(from)) {
+            return Err(msg!("{} belongs on {}. Give it another home first.", domu, from).into());
+        }
+    }
+    for event in moves_of(job, relocation, survey) {
+        tasks_before(&event, survey)?;
+    }
+    Ok(())
+}
+
+/// The steps for one domU that make the old host a mere standby.
+fn tasks_before(event: &ReplicaMove<'_>, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
+    let writes = check_home_has_disks(event, survey)
+        .and_then(|()| event.writes_before())
+        .map_err(|why| msg!("{} cannot get another home: {}", event.domu, why))?;
+    let tasks = writes.into_iter();
+    tasks.map(|it| task_for(event.domu, it, survey)).collect()
+}
+
+fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), Message> {
+    let Some(home) = event.new_home().and_then(|it| survey.find(it.name)) else {
+        return Ok(());
+    };
+    let former = event.former.filter(|_| !event.is_cleanup);
+    let config = former.and_then(|it| it.records.config.as_ref());
+    let mut needed = config.into_iter().flat_map(|it| &it.resources);
+    match needed.find(|name| home.own_layout(name).is_none()) {
+        Some(name) => Err(msg!("DRBD {} has no disk on {}", name, home.host)),
+        None => Ok(()),
+    }
+}
+
+fn task_for(
+    domu: &DomuName,
+    (name, write): (HostName, MoveWrite),
+    survey: &Survey,
+) -> Result<DiskTask, Note> {
+    let MoveWrite::Entry(entry) = write else {
+        return Ok((name, DiskStep::WriteRecord(domu.clone(), write)));
+    };
+    let host = survey.host(&name)?;
+    let table = host.file(migrate_tab::PATH);
+    let change = host.change(migrate_tab::PATH, table.with_entry(domu, entry.as_ref()))?;
+    if table.has_faulty_entry(domu) {
+        return Err(change.refusal(&name, msg!("the entry of {} has an error", domu)));
+    }
+    Ok((name, DiskStep::WriteTable(change)))
+}
+
+/// Each change of a table starts from its present text, so these are the steps for one domU.
+/// What cannot be done does not keep a dead host from being replaced; [`preview`] tells of it.
+pub(super) fn home_tasks(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<DiskTask> {
+    let moves = moves_of(job, relocation, survey);
+    let mut all = moves.filter_map(|event| tasks_before(&event, survey).ok());
+    all.find(|tasks| !tasks.is_empty()).unwrap_or_default()
+}
+
+pub(super) fn new_host_tasks(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Vec<DiskTask> {
+    let moves = moves_of(job, relocation, survey);
+    moves
+        .flat_map(|event| possible_tasks(event.domu, event.writes_for_new_host(), survey))
+        .collect()
+}
+
+/// The steps for one domU of which the old host has no disk left.
+pub(super) fn release_tasks(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Vec<DiskTask> {
+    for event in moves_of(job, relocation, survey) {
+        if disks_left_on(event.domu, event.from, job, survey).is_empty() {
+            let tasks = release_of(&event, survey);
+            if !tasks.is_empty() {
+                return tasks;
+            }
+        }
+    }
+    Vec::new()
+}
+
+fn release_of(event: &ReplicaMove<'_>, survey: &Survey) -> Vec<DiskTask> {
+    // Its records are still needed if the home could not follow, or if it runs on an old copy.
+    let is_running = event.former.is_some_and(|it| it.records.has_domain);
+    if is_running || tasks_before(event, survey).is_err() {
+        return Vec::new();
+    }
+    possible_tasks(event.domu, event.writes_after_last_disk(), survey)
+}
+
+/// A table that a tool writes is left to the operator.
+fn possible_tasks(domu: &DomuName, writes: MoveWrites, survey: &Survey) -> Vec<DiskTask> {
+    let tasks = writes.into_iter().map(|it| task_for(domu, it, survey));
+    tasks.flatten().collect()
+}
+
+/// What the plan says of one domU.
+pub(crate) struct DomuPreview<'a> {
+    pub domu: &'a DomuName,
+    pub new_home: Option<&'a HostName>,
+    /// The steps that change the operator's files, or why the home cannot follow.
+    pub tasks: Result<Vec<DiskTask>, Note>,
+    /// Its other disks that stay on the old host.
+    pub disks_left: Vec<&'a ResourceName>,
+}
+
+/// `moved` are the disks of the whole plan.
+pub(crate) fn preview<'a>(
+    job: &'a DiskJob,
+    relocation: &'a Relocation,
+    moved: &[&ResourceName],
+    survey: &'a Survey,
+) -> Vec<DomuPreview<'a>> {
+    let mut previews = Vec::new();
+    for domu in &job.domus {
+        let mut preview = DomuPreview {
+            domu,
+            new_home: None,
+            tasks: Ok(Vec::new()),
+            disks_left: disks_left_on(domu, &relocation.from.host, job, survey),
+        };
+        preview.disks_left.retain(|name| !moved.contains(name));
+        if let Some(event) = move_of(domu, job, relocation, survey) {
+            let new_home = event.new_home().filter(|it| !it.is_home());
+            preview.new_home = new_home.map(|it| it.name);
+            preview.tasks = tasks_before(&event, survey);
+            if let Ok(tasks) = &mut preview.tasks
+                && preview.disks_left.is_empty()
+            {
+                tasks.extend(release_of(&event, survey));
+            }
+        }
+        previews.push(preview);
+    }
+    previews
+}
+
+/// The disks of a domU that `host` has by its own drbd.conf, or by that of a staying host.
+fn disks_left_on<'a>(
+    domu: &DomuName,
+    host: &HostName,
+    job: &DiskJob,
+    survey: &'a Survey,
+) -> Vec<&'a ResourceName> {
+    let mut names = Vec::new();
+    for staying in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
+        for name in staying.resources_of(domu) {
+            let mut views = survey.find(host).into_iter().chain([staying]);
+            let has_it = |it: &HostDisks| it.own_layout(name).is_some_and(|it| it.has_host(host));
+            if views.any(has_it) && !names.contains(&name) {
+                names.push(name);
+            }
+        }
+    }
+    names
+}
+
+/// The entries of the domUs that have no disk left to move, if `moved_too` move as well.
+pub(super) fn table_changes(
+    job: &DiskJob,
+    relocation: &Relocation,
+    moved_too: &[&ResourceName],
+    survey: &Survey,
+) -> Result<Vec<(HostName, FileChange)>, Note> {
+    let mut changes = Vec::new();
+    for site in job.staying_sites() {
+        let host = survey.host(&site.host)?;
+        // After a move without the old host, the new one may be the home by now.
+        let others = job.sites.iter().map(|it| &it.host);
+        let mut others = others.filter(|it| **it != site.host);
+        let Some(to) = others
+            .clone()
+            .find(|it| **it == relocation.to)
+            .or(others.next())
+        else {
+            continue;
+        };
+        for domu in &job.domus {
+            let mut left = disks_left_to_move(domu, to, host);
+            left.retain(|name| **name != job.resource && !moved_too.contains(name));
+            let table = host.file(migrate_tab::PATH);
+            let table = table.with_standby(domu, &relocation.from.host, to);
+            if let Some(table) = table.filter(|_| left.is_empty()) {
+                changes.push((site.host.clone(), host.change(migrate_tab::PATH, table)?));
+            }
+        }
+    }
+    Ok(changes)
+}
+
+/// The resources of a domU that `to` lacks, by the files of `host`.
+pub(crate) fn disks_left_to_move<'a>(
+    domu: &DomuName,
+    to: &HostName,
+    host: &'a HostDisks,
+) -> Vec<&'a ResourceName> {
+    let mut names = host.resources_of(domu);
+    names.retain(|name| host.own_layout(name).is_some_and(|it| !it.has_host(to)));
+    names
+}

@@ -1,0 +1,144 @@
+//! Whether a copy of a disk may be given up. A replica leaves DRBD, a dead host is replaced, and an
+//! `lvremove` is advised only with a [`GiveUpPermit`], which only [`may_give_up`] makes.
+
+use super::edit::FileChange;
+use super::job::{DiskJob, DiskStep};
+use super::survey::{HostDisks, Survey};
+use crate::core::advice::{Advice, Note};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Disk, Replica, Role};
+use crate::core::former_replica::last_move_number;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::msg;
+
+/// Another host has a whole copy, and nothing that the operator wants is only in this one.
+pub(super) struct GiveUpPermit(());
+
+impl GiveUpPermit {
+    pub(super) fn leave(&self, removal: Option<FileChange>) -> DiskStep {
+        DiskStep::Leave(removal)
+    }
+
+    pub(super) fn switch(&self, change: FileChange) -> DiskStep {
+        DiskStep::WriteConf(change)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    NoOtherCopy,
+    MayBeNewer,
+}
+
+/// The copy that is to be given up.
+pub(super) struct DiskCopy<'a> {
+    pub resource: &'a ResourceName,
+    pub host: &'a HostName,
+    /// The hosts that have the disk without it.
+    pub keepers: Vec<&'a HostName>,
+    pub domus: &'a [DomuName],
+    /// It has been given up, or the operator has accepted the loss of what only it has.
+    pub is_written_off: bool,
+}
+
+impl<'a> DiskCopy<'a> {
+    /// The replica that a move takes from `host`.
+    pub(super) fn leaving(job: &'a DiskJob, host: &'a HostName, survey: &Survey) -> DiskCopy<'a> {
+        DiskCopy {
+            resource: &job.resource,
+            host,
+            keepers: job.staying_sites().map(|site| &site.host).collect(),
+            domus: &job.domus,
+            is_written_off: job.accepts_old_data() || has_given_up(job, host, survey),
+        }
+    }
+
+    pub(super) fn refusal(&self, doubt: Doubt, command: &str) -> Note {
+        let (resource, host) = (self.resource, self.host);
+        match doubt {
+            Doubt::NoOtherCopy => {
+                msg!("No other host has an UpToDate copy of {}.", resource).into()
+            }
+            Doubt::MayBeNewer => Note::new(
+                msg!(
+                    "{} is not connected to {}, which may have newer data.",
+                    resource,
+                    host
+                ),
+                [Advice::If(
+                    msg!("what only {} has may be lost", host),
+                    format!("{command} --accept-old-data"),
+                )],
+            ),
+        }
+    }
+}
+
+/// Whether a staying host has turned away from `host` for good.
+pub(super) fn has_given_up(job: &DiskJob, host: &HostName, survey: &Survey) -> bool {
+    let earlier = last_move_number(&job.former_replicas, &job.resource);
+    let mut staying = job.staying_sites().filter_map(|it| survey.find(&it.host));
+    staying.any(|it| {
+        let layout = it.own_layout(&job.resource);
+        let record = it.former_replica(&job.resource, host);
+        layout.is_some_and(|it| !it.has_host(host))
+            || record.is_some_and(|it| it.move_number > earlier)
+    })
+}
+
+pub(super) fn may_give_up(copy: &DiskCopy<'_>, survey: &Survey) -> Result<GiveUpPermit, Doubt> {
+    let mut whole = Vec::new();
+    for host in copy.keepers.iter().filter_map(|host| survey.find(host)) {
+        let replica = host.replica(copy.resource);
+        whole.extend(replica.filter(|it| it.may_be_newest()).map(|it| (host, it)));
+    }
+    if whole.is_empty() {
+        return Err(Doubt::NoOtherCopy);
+    }
+    let is_dead = survey.counts_as_dead(copy.host);
+    let has_nothing_newer = copy.is_written_off
+        || survey.find(copy.host).is_some_and(|it| is_behind(copy, it))
+        || whole
+            .iter()
+            .any(|(host, it)| is_ahead(copy, host, it, is_dead));
+    if has_nothing_newer {
+        Ok(GiveUpPermit(()))
+    } else {
+        Err(Doubt::MayBeNewer)
+    }
+}
+
+/// Whether the leaving host says itself that its copy does not count.
+fn is_behind(copy: &DiskCopy<'_>, leaving: &HostDisks) -> bool {
+    match leaving.replica(copy.resource) {
+        Some(replica) => {
+            let mut disks = replica.volumes.iter().map(|volume| &volume.disk);
+            disks.all(|disk| matches!(disk, Disk::Inconsistent | Disk::Outdated))
+        }
+        None => leaving.own_layout(copy.resource).is_none(),
+    }
+}
+
+/// Whether a keeper's replica has all that the leaving one has, or a failover has decided for it.
+fn is_ahead(copy: &DiskCopy<'_>, keeper: &HostDisks, replica: &Replica, is_dead: bool) -> bool {
+    let links = keeper.links(copy.resource);
+    let link = links.iter().find(|link| link.leads_to(copy.host));
+    let is_current = replica.is_up_to_date();
+    if is_current && (replica.role == Role::Primary || link.is_some_and(DrbdLink::is_connected)) {
+        return true;
+    }
+    let Some(data) = &keeper.data_of_disks else {
+        return is_current && link.is_some_and(DrbdLink::is_outdated);
+    };
+    if data.noted_as_old.contains(copy.resource) {
+        return false;
+    }
+    let mut declared = data.declared_dead.iter();
+    if declared.any(|(name, host)| name == copy.resource && host.same_host(copy.host)) {
+        return true;
+    }
+    // A failover covers no disk without a domU. If it has left out a domU, that was meant.
+    let is_unused_there =
+        is_dead && copy.domus.is_empty() && link.is_some_and(DrbdLink::is_trying_to_connect);
+    is_current && (is_unused_there || link.is_some_and(DrbdLink::is_outdated))
+}

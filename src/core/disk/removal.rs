@@ -1,0 +1,200 @@
+//! `disk remove`, and what `disk cancel` shares with it: taking a resource and its volumes away.
+//! Neither is saved as a job. Each host does its part in one go, and a second run finds the rest.
+
+use super::checks::{check_layout, unfinished};
+use super::edit::FileChange;
+use super::job::{AddedDisk, DiskJob, DiskStep, DiskWork};
+use super::survey::{HostDisks, Survey};
+use super::volume::VolumeName;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Role;
+use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::size::Size;
+use crate::msg;
+
+#[derive(Debug)]
+pub(crate) struct Removal {
+    pub headline: Message,
+    /// It has no sites. Its id marks the volumes that are left behind.
+    pub job: DiskJob,
+    pub steps: Vec<(HostName, Vec<DiskStep>)>,
+    /// The saved jobs that end, each as its host has it.
+    pub forgotten: Vec<(HostName, DiskJob)>,
+    /// What is left for the operator.
+    pub advice: Vec<Advice>,
+}
+
+impl Removal {
+    pub(super) fn new(headline: Message, resource: &ResourceName, id: u32) -> Removal {
+        let nothing = AddedDisk {
+            size: Size(0),
+            image: None,
+            secret: None,
+        };
+        let job = DiskJob {
+            id,
+            run: id,
+            command: OwnCommand::RemoveDisk(resource).to_string(),
+            resource: resource.clone(),
+            sites: Vec::new(),
+            domus: Vec::new(),
+            former_replicas: Vec::new(),
+            work: DiskWork::Add(nothing),
+            is_watched: true,
+        };
+        Removal {
+            headline,
+            job,
+            steps: Vec::new(),
+            forgotten: Vec::new(),
+            advice: Vec::new(),
+        }
+    }
+
+    /// Takes the resource from a host. drbd.conf comes last, because it names the `volumes`.
+    pub(super) fn take_from(
+        &mut self,
+        host: &HostDisks,
+        volumes: Vec<VolumeName>,
+        is_defined: bool,
+    ) -> Result<(), Note> {
+        let resource = &self.job.resource;
+        let layout = host.own_layout(resource).filter(|_| is_defined);
+        let mut steps = Vec::new();
+        if is_defined && host.in_kernel.names.contains(resource.as_str()) {
+            steps.push(DiskStep::Leave(None));
+        }
+        steps.extend(volumes.into_iter().map(DiskStep::LeaveBehind));
+        if let Some(layout) = layout {
+            // The file stays, because drbd.conf may include it by its name.
+            let remark = format!("# {resource} has been removed.");
+            let text = host.file(&layout.file).with_definition(resource, &remark);
+            steps.push(DiskStep::WriteConf(host.change(&layout.file, text)?));
+        }
+        if steps.is_empty() {
+            return Ok(());
+        } else if !host.can_rehearse {
+            return Err(msg!("{} needs a newer xen-drbd for this.", host.host).into());
+        }
+        self.steps.push((host.host.clone(), steps));
+        Ok(())
+    }
+
+    pub(super) fn repeat_when_up(&mut self, host: &HostName, command: OwnCommand<'_>) {
+        let again = Advice::If(msg!("{} is up again", host), command.to_string());
+        self.advice.push(again.on(host));
+    }
+
+    pub(crate) fn file_changes(&self) -> Vec<(HostName, FileChange)> {
+        let mut changes = Vec::new();
+        for (host, steps) in &self.steps {
+            for step in steps {
+                if let DiskStep::WriteConf(change) = step {
+                    changes.push((host.clone(), change.clone()));
+                }
+            }
+        }
+        changes
+    }
+}
+
+/// The plan of `disk remove`. `run` is a random number.
+pub(crate) fn plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> CommandResult<Removal> {
+    for site in &disk.sites {
+        if !survey.counts_as_dead(&site.host) {
+            let found = survey.host(&site.host);
+            found.map_err(|why| Failure::of_note(Exit::Unreachable, why))?;
+        }
+    }
+    checked_plan(disk, survey, run).map_err(|why| Failure::of_note(Exit::Refused, why))
+}
+
+fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Removal, Note> {
+    let name = &disk.name;
+    check_layout(disk, survey)?;
+    let is_on_disk = |job: &&DiskJob| job.hosts().iter().any(|it| disk.has_host(it));
+    let mut jobs = survey.jobs().into_iter().filter(is_on_disk);
+    if let Some(job) = jobs.find(|job| job.resource == *name) {
+        return Err(unfinished(job));
+    }
+    check_is_unused(name, &disk.sites, survey)?;
+    for host in &survey.hosts {
+        let own = host.own_layout(name);
+        if own.is_some_and(|own| survey.successor_of(&host.host, own) == Some(disk)) {
+            let cleanup = OwnCommand::MoveDisk {
+                name: name.as_str(),
+                from: &host.host,
+                to: None,
+            };
+            let what = msg!("{} still has an old copy of {}.", host.host, name);
+            return Err(Note::new(what, [cleanup.as_fix()]));
+        }
+    }
+
+    let mut removal = Removal::new(msg!("Take {} out of DRBD:", name), name, run);
+    // This host comes last, because without the resource it may no longer know the others.
+    for host in survey.hosts.iter().rev() {
+        let Some(site) = disk.site(&host.host) else {
+            continue;
+        };
+        let is_defined = host.own_layout(name).is_some();
+        let volumes = site.volumes.iter();
+        let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+        volumes.retain(|it| is_defined && host.volume(it).is_some());
+        removal.take_from(host, volumes, is_defined)?;
+    }
+    for site in disk
+        .sites
+        .iter()
+        .filter(|it| survey.find(&it.host).is_none())
+    {
+        removal.repeat_when_up(&site.host, OwnCommand::RemoveDisk(name));
+    }
+    Ok(removal)
+}
+
+/// Checks that no domU has the resource in a config or in a list, and that nothing has it open.
+pub(super) fn check_is_unused(
+    name: &ResourceName,
+    sites: &[Site],
+    survey: &Survey,
+) -> Result<(), Note> {
+    let hosts = Vec::from_iter(sites.iter().filter_map(|site| survey.find(&site.host)));
+    for host in &hosts {
+        let is_primary = host
+            .replica(name)
+            .is_some_and(|it| it.role == Role::Primary);
+        if is_primary && !host.left_promoted.contains(name) {
+            return Err(msg!("{} is in use on {}.", name, host.host).into());
+        }
+    }
+    let mut copies = Vec::new();
+    for host in &hosts {
+        for (domu, records) in host.domus.iter().flatten() {
+            let config = records.config.as_ref();
+            let config = config.filter(|it| it.resources.contains(name));
+            if let Some(config) = config.filter(|it| !it.is_copy()) {
+                let path = &config.path;
+                return Err(msg!("{} on {} names {}.", path, host.host, name).into());
+            }
+            let mut listed = records.in_lists.values().filter(|it| !it.is_removed);
+            if config.is_some() || listed.any(|it| it.has_any_of(&[name])) {
+                copies.push((domu, &host.host));
+            }
+        }
+    }
+    let Some((domu, host)) = copies.first() else {
+        return Ok(());
+    };
+    Err(Note::new(
+        msg!("{} still knows {} as a disk of {}.", host, name, domu),
+        [
+            OwnCommand::Forget(domu).as_fix_if(msg!("{} is gone", domu)),
+            OwnCommand::CheckSync.as_fix_if(msg!("its config has changed")),
+        ],
+    ))
+}

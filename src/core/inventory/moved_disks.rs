@@ -1,0 +1,180 @@
+//! What `disk move` means for the inventory of a host: old copies that do not count any more, and
+//! moves that are only half done.
+
+use super::{ConfigSummary, HostProblem, Inventory, domu_of};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::{ResourceConfig, Role};
+use crate::core::former_replica::{FormerReplica, MoveNews};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::msg;
+
+impl Inventory {
+    fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
+        self.configured.iter().find(|it| it.resource == *name)
+    }
+
+    fn has_domain_of(&self, domu: &DomuName) -> bool {
+        let mut domains = self.domains.iter();
+        domains.any(|domain| domu_of(&domain.name).as_ref() == Some(domu))
+    }
+
+    fn has_unfinished_job(&self, name: &ResourceName) -> bool {
+        self.unfinished_disks.iter().any(|it| it.resource == *name)
+    }
+
+    fn news_of(&self, record: &FormerReplica) -> Option<MoveNews> {
+        let name = &record.resource;
+        record.news(
+            &self.host,
+            self.resource_config(name)?,
+            self.replica(name),
+            self.has_unfinished_job(name),
+        )
+    }
+
+    /// The moves away from another host that this one can tell of.
+    pub(crate) fn news_for(&self, other: &HostName) -> Vec<MoveNews> {
+        let records = self.former_replicas.iter();
+        let about_it = records.filter(|it| it.host.same_host(other));
+        about_it.filter_map(|it| self.news_of(it)).collect()
+    }
+
+    /// The records that this host will save about itself when it hears from these others.
+    pub(crate) fn unknown_old_copies(&self, others: &[&Inventory]) -> Vec<FormerReplica> {
+        let mut records: Vec<FormerReplica> = Vec::new();
+        for news in others.iter().flat_map(|it| it.news_for(&self.host)) {
+            if self.resource_config(&news.resource).is_some()
+                && records.iter().all(|it| it.resource != news.resource)
+            {
+                records.extend(news.record_for(&self.host, &self.former_replicas));
+            }
+        }
+        records
+    }
+
+    /// Takes these old copies out, with all that the host's files say of their domUs, which would
+    /// give those a second home. What is in use stays in sight. Returns the domUs that are gone.
+    pub(crate) fn drop_old_copies(&mut self, records: &[FormerReplica]) -> Vec<DomuName> {
+        let mut old = Vec::from_iter(records.iter().map(|it| &it.resource));
+        old.retain(|name| {
+            !self
+                .replica(name)
+                .is_some_and(|it| it.role == Role::Primary)
+        });
+        let mut gone = Vec::new();
+        for config in &self.configs {
+            if config.resources.iter().any(|name| old.contains(&name))
+                && !self.has_domain_of(&config.domu)
+            {
+                gone.push(config.domu.clone());
+            }
+        }
+        self.configs.retain(|it| !gone.contains(&it.domu));
+        self.table_entries.retain(|it| !gone.contains(&it.domu));
+        self.state_entries.retain(|it| !gone.contains(&it.domu));
+        self.snapshots.retain(|it| !gone.contains(&it.domu));
+        self.awaiting_autostart.retain(|it| !gone.contains(it));
+        self.last_seen_elsewhere.retain(|it| !gone.contains(it));
+        self.taken_over.retain(|it, _| !gone.contains(it));
+        self.failover_refusals.retain(|it, _| !gone.contains(it));
+        self.replicas.retain(|it| !old.contains(&&it.resource));
+        self.configured.retain(|it| !old.contains(&&it.resource));
+        self.unfinished_disks
+            .retain(|it| !old.contains(&&it.resource));
+        self.peers_not_shown_by_kernel
+            .retain(|(name, _)| !old.contains(&name));
+        gone
+    }
+
+    /// The old copies on other hosts that have been up since the move.
+    pub(crate) fn old_copy_problems(&self) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for record in &self.former_replicas {
+            if record.is_told
+                && !record.is_retired
+                && !self.has_unfinished_job(&record.resource)
+                && let Some(news) = self.news_of(record)
+            {
+                let cleanup = record.cleanup().as_fix_if(msg!("{} is up", record.host));
+                problems.push(HostProblem::new(
+                    record.describe(&news.now_on),
+                    Some(cleanup),
+                ));
+            }
+        }
+        problems
+    }
+
+    /// The domUs of this host of which no other host has all disks.
+    pub(crate) fn split_disk_problems(&self) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for config in &self.configs {
+            let targets = self.table_hosts(&config.domu);
+            let is_home = !targets.is_empty() && !has_host(targets, &self.host);
+            let is_ours = is_home || self.has_domain_of(&config.domu);
+            // The job's own problem names the command.
+            let is_moving = config
+                .resources
+                .iter()
+                .any(|it| self.has_unfinished_job(it));
+            if is_ours && !is_moving {
+                problems.extend(self.split_disk_problem(config));
+            }
+        }
+        problems
+    }
+
+    fn table_hosts(&self, domu: &DomuName) -> &[HostName] {
+        let entry = self.table_entries.iter().find(|it| it.domu == *domu);
+        entry.map_or(&[], |it| &it.hosts)
+    }
+
+    fn split_disk_problem(&self, config: &ConfigSummary) -> Option<HostProblem> {
+        let mut disks: Vec<(&ResourceName, Vec<HostName>)> = Vec::new();
+        for name in &config.resources {
+            let peers = self.resource_config(name)?.peers.iter();
+            let names = peers.filter(|it| !it.diskless).flat_map(|it| &it.hosts);
+            let hosts = Vec::from_iter(names.filter_map(|host| host.parse().ok()));
+            if hosts.is_empty() {
+                return None;
+            }
+            disks.push((name, hosts));
+        }
+        let standbys = disks.iter().flat_map(|(_, hosts)| hosts);
+        let has_all = |host: &HostName| disks.iter().all(|(_, hosts)| has_host(hosts, host));
+        if standbys.clone().any(has_all) {
+            return None;
+        }
+
+        // A move that has begun is finished. Otherwise the table says where the disks belong.
+        let was_left = |host: &HostName| {
+            let mut records = self.former_replicas.iter();
+            records.any(|it| config.resources.contains(&it.resource) && it.host.same_host(host))
+        };
+        let is_in_table = |host: &HostName| has_host(self.table_hosts(&config.domu), host);
+        let target = standbys.min_by_key(|host| (was_left(host), !is_in_table(host)))?;
+        let (mut places, mut commands) = (Vec::new(), Vec::new());
+        for (name, hosts) in &disks {
+            places.push(msg!("{} on {}", name, join(hosts, ", ")));
+            if !has_host(hosts, target) {
+                commands.push(OwnCommand::MoveDisk {
+                    name: name.as_str(),
+                    from: hosts.iter().max_by_key(|host| was_left(host))?,
+                    to: Some(target),
+                });
+            }
+        }
+        let what = msg!(
+            "the disks of {} are on different standbys, so none can run it: {}",
+            config.domu,
+            Message::join(places, "; ")
+        );
+        let advice = Advice::If(
+            msg!("{} is to be its standby", target),
+            join(commands, " && "),
+        );
+        Some(HostProblem::new(what, Some(advice)))
+    }
+}

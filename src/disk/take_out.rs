@@ -1,0 +1,95 @@
+//! `disk cancel` and `disk remove`.
+
+use super::hosts::DiskHosts;
+use super::serve::DiskOrder;
+use super::{output, unchanged};
+use crate::cli::disk::DiskConsent;
+use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::disk::left_volumes::LeftVolumes;
+use crate::core::disk::removal::{self, Removal};
+use crate::core::disk::{cancel, plan};
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::message::ToMessage;
+use crate::core::names::{HostName, ResourceName, unique};
+use crate::msg;
+
+/// `None`: `ALL`.
+pub(super) fn cancel(
+    hosts: &mut DiskHosts<'_>,
+    name: Option<&ResourceName>,
+    consent: DiskConsent,
+) -> CommandResult {
+    let survey = &hosts.survey;
+    let disks = name.map(|name| survey.disks_called(name));
+    let is_meant = |job: &DiskJob| disks.as_ref().is_none_or(|it| it.contains(&job.resource));
+    let removals = cancel::plan(is_meant, survey)
+        .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
+    if let Some(name) = name.filter(|_| removals.is_empty())
+        && survey.disks_called(name).is_empty()
+    {
+        return Err(unchanged(plan::unknown_disk(name, survey)));
+    }
+    carry_out(hosts, &removals, consent)
+}
+
+pub(super) fn remove(
+    hosts: &mut DiskHosts<'_>,
+    name: &ResourceName,
+    consent: DiskConsent,
+) -> CommandResult {
+    let run = hosts.context.system.random_below(1 << 32) as u32;
+    let removal = plan::only_disk_called(name, &hosts.survey)
+        .and_then(|disk| removal::plan(disk, &hosts.survey, run))
+        .map_err(unchanged)?;
+    carry_out(hosts, &[removal], consent)
+}
+
+fn carry_out(
+    hosts: &mut DiskHosts<'_>,
+    removals: &[Removal],
+    consent: DiskConsent,
+) -> CommandResult {
+    let context = hosts.context;
+    for removal in removals {
+        print_plan(hosts, removal);
+    }
+    if !super::is_agreed(context, consent, !removals.is_empty())? {
+        return Ok(Exit::Done);
+    }
+    let mut changed: Vec<HostName> = Vec::new();
+    for removal in removals {
+        for (host, steps) in &removal.steps {
+            let order = DiskOrder::TakeOut(Box::new(removal.job.clone()), steps.clone());
+            hosts.order(host, &order).map_err(failed)?;
+            changed.push(host.clone());
+        }
+        for (host, job) in &removal.forgotten {
+            let order = DiskOrder::Forget(vec![job.clone()]);
+            hosts.order(host, &order).map_err(failed)?;
+            changed.push(host.clone());
+        }
+    }
+    hosts.refresh(&unique(changed), false)?;
+
+    context.out(msg!("Done."));
+    let mut left = LeftVolumes::of(&hosts.survey).left_behind;
+    left.retain(|volume| removals.iter().any(|it| volume.job_id == Some(it.job.id)));
+    output::print_left_volumes(context, &left);
+    for advice in removals.iter().flat_map(|it| &it.advice) {
+        context.out(advice.to_message());
+    }
+    Ok(Exit::Done)
+}
+
+fn print_plan(hosts: &DiskHosts<'_>, removal: &Removal) {
+    let context = hosts.context;
+    context.out(removal.headline.clone());
+    for (host, steps) in &removal.steps {
+        for step in steps {
+            if let DiskStep::LeaveBehind(name) = step {
+                context.out(msg!("  {}: keep the old {} under another name", host, name));
+            }
+        }
+    }
+    output::print_files(context, &removal.file_changes());
+}

@@ -1,0 +1,101 @@
+//! The replicas of this host that `disk move` has replaced while it was dead. See
+//! [`crate::core::former_replica`].
+
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::former_replica::{FormerReplica, MoveNews};
+use crate::core::inventory::Inventory;
+use crate::core::message::Message;
+use crate::core::names::{HostName, join};
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
+use crate::host::store::former_replicas;
+use crate::msg;
+use crate::system::System;
+
+/// The record that says that this replica is an old copy.
+pub(crate) fn find(
+    system: &dyn System,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Option<FormerReplica> {
+    let mut records = former_replicas::read(system);
+    records.retain(|it| it.resource == configured.resource);
+    if records.is_empty() {
+        return None;
+    }
+    let us = hostname::host(system).ok()?;
+    records
+        .into_iter()
+        .find(|it| it.bars(&us, configured, Some(replica)))
+}
+
+/// The records of all old copies here.
+pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<FormerReplica> {
+    let mut records = former_replicas::read(system);
+    records.retain(|it| {
+        drbd.configured_resource(&it.resource)
+            .is_some_and(|configured| it.bars(us, configured, drbd.kernel_replica(&it.resource)))
+    });
+    records
+}
+
+/// Like [`all`], for this host's inventory.
+pub(crate) fn in_inventory(system: &dyn System, here: &Inventory) -> Vec<FormerReplica> {
+    let mut records = former_replicas::read(system);
+    records.retain(|it| {
+        let mut configured = here.configured.iter();
+        configured.any(|conf| it.bars(&here.host, conf, here.replica(&it.resource)))
+    });
+    records
+}
+
+/// Takes a peer's word for a move. A host of the resource could outdate it as well, and one with a
+/// key for the fleet could stop its domU. Returns whether this host has such a copy.
+pub(crate) fn take_news(
+    system: &dyn System,
+    peer: &HostName,
+    has_fleet_key: bool,
+    news: &MoveNews,
+) -> Result<bool, Message> {
+    let us = hostname::host(system)?;
+    let drbd = read_drbd_conf(system, &us);
+    if let Some(why) = drbd.conf_read_error() {
+        return Err(Message::plain(why));
+    }
+    let Some(configured) = drbd.configured_resource(&news.resource) else {
+        return Ok(false);
+    };
+    if !has_fleet_key && !configured.has_host(peer) {
+        return Err(msg!("{} has no disk of DRBD {}", peer, news.resource));
+    }
+    save(system, &us, news)?;
+    Ok(true)
+}
+
+/// Saves the moves away from this host of which the answers of the others tell.
+pub(crate) fn learn_from_answers<'a>(
+    system: &dyn System,
+    us: &HostName,
+    configured: &[ResourceConfig],
+    answers: impl IntoIterator<Item = &'a Inventory>,
+) {
+    for news in answers.into_iter().flat_map(|there| there.news_for(us)) {
+        if configured.iter().any(|it| it.resource == news.resource)
+            && let Err(why) = save(system, us, &news)
+        {
+            system.log(&why.english());
+        }
+    }
+}
+
+fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Message> {
+    let Some(record) = news.record_for(us, &former_replicas::read(system)) else {
+        return Ok(());
+    };
+    system.log(&format!(
+        "{}: it has moved to {}, and the copy here is old",
+        news.resource,
+        join(&news.now_on, ", ")
+    ));
+    former_replicas::save(system, record)
+}
