@@ -73,6 +73,7 @@ pub(crate) enum OwnCommand<'a> {
     Recover(&'a DomuName),
     RecoverAll,
     EndMaintenance,
+    BeginClusterMaintenance,
     EndClusterMaintenance,
 
     // Failing over.
@@ -198,6 +199,12 @@ impl fmt::Display for OwnCommand<'_> {
                 )
             }
             OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
+            OwnCommand::BeginClusterMaintenance => {
+                write!(
+                    f,
+                    "xen-migrate maintenance --cluster --for 1h --reason reboot"
+                )
+            }
             OwnCommand::EndClusterMaintenance => {
                 write!(f, "xen-migrate maintenance --cluster --end")
             }

@@ -281,9 +281,22 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
 /// Lets the writes of a Primary go on that wait for a `fence-peer` handler.
 pub(crate) fn resume_io(
     system: &dyn System,
-    resource: &ResourceName,
+    version: Option<DrbdVersion>,
+    configured: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
-    run_drbdadm(system, &["resume-io", resource.as_str()], CHANGE_TIMEOUT)
+    // `drbdadm` would do the same, but only if it can read drbd.conf.
+    for volume in &configured.volumes {
+        let minor = volume.minor.to_string();
+        let call = match version {
+            Some(DrbdVersion::V83) => Call::new("drbdsetup", [&minor, "resume-io"]),
+            _ => Call::new("drbdsetup", ["resume-io", &minor]),
+        };
+        run(
+            system,
+            &call.with_time_limit(CHANGE_TIMEOUT).marked_as_change(),
+        )?;
+    }
+    Ok(())
 }
 
 /// Marks the disk here as Outdated: it cannot become Primary before a resync. DRBD refuses this on

@@ -123,10 +123,11 @@ pub(super) fn ask(
     {
         return ClusterVerdict::NoObjection;
     }
-    let attributes = match cluster_status::attributes(system) {
-        Ok(attributes) => attributes,
+    let (attributes, why_not_asked) = match cluster_status::attributes(system) {
+        Ok(attributes) => (attributes, None),
         Err(why) if is_unattended => return ClusterVerdict::NeedsPerson(why),
-        Err(why) => return ClusterVerdict::NotAsked(why),
+        // A note outlasts a maintenance, and any other stop of Pacemaker.
+        Err(why) => (cluster_status::stored_attributes(system), Some(why)),
     };
     if let Some(why) = disks
         .resources
@@ -136,7 +137,7 @@ pub(super) fn ask(
         return ClusterVerdict::OldData(why);
     }
     if !is_unattended {
-        return ClusterVerdict::NoObjection;
+        return why_not_asked.map_or(ClusterVerdict::NoObjection, ClusterVerdict::NotAsked);
     }
     // The operator may have typed that since the cluster's failover has begun.
     if disks

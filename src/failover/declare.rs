@@ -95,7 +95,7 @@ pub(super) fn save_declaration(
             };
         }
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
-        if let Err(why) = dead_hosts::add(system, dead) {
+        if let Err(why) = dead_hosts::add(system, dead, declaration.is_unattended) {
             context.warn(msg!("Warning: {}", why));
             exit = Exit::Failed;
             continue;

@@ -8,6 +8,7 @@ use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::InventoryScope;
+use crate::core::message::Message;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::failover::job::Job;
@@ -32,6 +33,8 @@ pub(super) struct CheckedFailover<'a> {
     pub fleet: Fleet,
     /// What was decided from all that.
     pub plan: FailoverPlan,
+    /// That the cluster has noted the data as old, or could not be asked.
+    pub cluster_warning: Option<Message>,
 }
 
 impl CheckedFailover<'_> {
@@ -88,15 +91,15 @@ pub(super) fn check_failover<'a>(
     let boot_state = autostart_files::boot_state(system, context.console);
     let gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let (mut plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, job)?;
+    let (plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, job)?;
     let warning = cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &plan)
         .map_err(|note| FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead))?;
-    plan.warnings.extend(warning);
     Ok(CheckedFailover {
         gate,
         snapshot,
         fleet,
         plan,
+        cluster_warning: warning,
     })
 }
 

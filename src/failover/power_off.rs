@@ -191,8 +191,11 @@ fn check_domus_could_start(
     fleet: &Fleet,
     host: &HostName,
 ) -> CommandResult<()> {
-    let notes = cluster_status::our_config(context.system)
-        .and_then(|_| cluster_status::attributes(context.system).ok());
+    let system = context.system;
+    let notes = cluster_status::our_config(system).map(|_| {
+        cluster_status::attributes(system)
+            .unwrap_or_else(|_| cluster_status::stored_attributes(system))
+    });
     let resources = fleet.resources_only_good_on(host, &notes.unwrap_or_default());
     if resources.is_empty() {
         return Ok(());

@@ -23,8 +23,7 @@ use crate::failover;
 use crate::host::act::cluster_notes::{self, end_fence};
 use crate::host::act::stalls;
 use crate::host::context::Context;
-use crate::host::observe::inspect::drbd_state;
-use crate::host::observe::{cluster_status, hostname};
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{fences, last_probes};
@@ -56,7 +55,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     let system = context.system;
     let us = hostname::host(system)?;
     // This does not wait for the failover of an earlier death, nor for anything that can fail.
-    stalls::end_after_fences(system, &us, &drbd_state(system, &us));
+    stalls::end_after_fences(system, &us, &cluster_drbd::read(system, &us));
     let lock = brief_lock(system, LOCK, "the cluster's failover", LOCK_WAIT);
     let _lock = lock.map_err(|why| Message::plain(why.to_string()))?;
 
@@ -171,7 +170,7 @@ fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_c
 /// Whether the host is up again, in the cluster or outside of it.
 fn shows_life(system: &dyn System, us: &HostName, record: &FenceRecord) -> bool {
     if !record.is_recent(Moment::from(system.now())) {
-        let drbd = drbd_state(system, us);
+        let drbd = cluster_drbd::read(system, us);
         if resource_connected_to(&drbd.replicas, &drbd.conf.resources, &record.host).is_some() {
             return true;
         }

@@ -135,7 +135,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let answered_at = system.clock();
     let mut readings = guard.read(&ways);
     if has_power(&readings) == Some(false) {
-        check_off_is_credible(system, host, &readings)?;
+        check_off_is_credible(system, host, &readings, guard.has_seen_up(host))?;
         system.log(&format!("{host} is off already"));
         return Ok(());
     }
@@ -177,11 +177,12 @@ fn check_off_is_credible(
     system: &dyn System,
     host: &HostName,
     readings: &[WayReading<'_>],
+    is_up: bool,
 ) -> CommandResult<()> {
     let checks = SwitchChecks::read(system);
     let mut reasons = Vec::new();
     for WayReading { way, .. } in readings.iter().filter(|it| it.is_off()) {
-        if !checks.of(way).is_some_and(WayCheck::is_of_other_machine) {
+        if !is_up && !checks.of(way).is_some_and(WayCheck::is_of_other_machine) {
             return Ok(());
         }
         reasons.push(msg!(

@@ -17,9 +17,8 @@ use crate::core::fencing::{
 use crate::core::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
-use crate::host::observe::cluster_status;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers::signs_of_life;
 use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
@@ -154,7 +153,7 @@ fn inspect_and_outdate_peer(
     progress: &mut HandlerProgress,
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
-    let drbd = drbd_state(system, us);
+    let drbd = cluster_drbd::read(system, us);
     let (Some(file), Some(replica)) = (
         drbd.configured_resource(resource),
         drbd.kernel_replica(resource),

@@ -1,13 +1,11 @@
 //! The resource agent `ocf:xen-drbd:hosts`, which runs on every host of our cluster and has no domU.
 //!
 //! It only starts [`after_fence`] in the background, keeps this host's notes in the cluster up to
-//! date, and watches the [`fencer`]. None of that can make an action fail: Pacemaker would answer a
-//! failure by a restart, and in the end by a fence.
+//! date, and watches the [`fencer`] and the [`units`]. None of that can make an action fail:
+//! Pacemaker would answer a failure by a restart, and in the end by a fence.
 
-use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, switches};
-use crate::core::cluster::attributes::{
-    FAILED_OVER, UNKNOWN_RESOURCES, UNPROTECTED, unprotected_value,
-};
+use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, switches, units};
+use crate::core::cluster::attributes::{FAILED_OVER, UNPROTECTED, unprotected_value};
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::cluster::status::ClusterStatus;
@@ -16,10 +14,10 @@ use crate::core::names::HostName;
 use crate::core::status_file::Moment;
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::observe::{cluster_status, hostname};
+use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::roles;
-use crate::host::store::fences;
+use crate::host::store::{fences, last_drbd_conf};
 use crate::msg;
 use crate::power;
 use crate::system::{System, To};
@@ -48,7 +46,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
             quorum::wait_while_cut_off(system);
             fences::set_watching(system, false)
         }
-        END_IF_DUE => maintenance::end_if_due(system),
+        END_IF_DUE => maintenance::end_if_due(context),
         HEURISTIC => return quorum::should_survive(system) as i32,
         "monitor" if !fences::is_watching(system) => return OcfExit::NotRunning as i32,
         "monitor" => monitor(context),
@@ -74,12 +72,16 @@ fn is_after_stop(context: Context<'_>) -> bool {
 fn monitor(context: Context<'_>) -> Result<(), Message> {
     let system = context.system;
     let us = hostname::host(system)?;
+    let mut kept = units::keep_up(system);
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
     let others_fenced = status
         .nodes
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
-    let drbd = drbd_state(system, &us);
+    let drbd = cluster_drbd::read(system, &us);
+    if drbd.conf_read_error().is_none() {
+        kept = kept.and(last_drbd_conf::save(system, &drbd.conf));
+    }
     roles::note_without_domains(system, &drbd);
     let stalls = stalls::abandoned(system, &drbd);
     if after_fence::is_running(system) {
@@ -97,7 +99,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
 
     let noted = update_notes(system, &us, &drbd, &status);
     // Last, because the end of a fence needs the fencer.
-    noted.and(fencer::restart_if_needed(context))
+    noted.and(fencer::restart_if_needed(context)).and(kept)
 }
 
 /// Brings what the cluster has noted of this host up to date.
@@ -125,11 +127,12 @@ fn update_notes(
         }
     }
 
-    let unprotected = if drbd.read_errors.is_empty() {
-        unprotected_value(&cluster_status::unprotected_resources(system, drbd))
-    } else {
-        UNKNOWN_RESOURCES.to_string()
-    };
+    // A look that has failed says nothing against what was seen before.
+    if !drbd.read_errors.is_empty() {
+        return Err(Message::plain(drbd.read_errors.join("; ")));
+    }
+    let unprotected = cluster_status::unprotected_to_note(system, us, drbd, &attributes);
+    let unprotected = unprotected_value(&unprotected);
     if attributes
         .find(us, UNPROTECTED)
         .is_none_or(|noted| noted.value != unprotected)

@@ -1,11 +1,14 @@
 //! Begins and ends the [maintenance of the cluster](crate::core::cluster::maintenance) on this host.
 //! It outlasts a reboot, and each host ends it by itself.
 
+use super::stalled_writes;
 use crate::core::cluster::config::HOSTS_AGENT;
 use crate::core::cluster::maintenance::{ClusterMaintenance, END_IF_DUE};
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::act::services::{delete, exists, run, write_unit_file};
+use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::host::store::cluster_maintenance;
 use crate::system::System;
 use std::time::Duration;
@@ -32,16 +35,23 @@ pub(crate) fn begin(system: &dyn System, time: Duration, reason: &str) -> Result
     system.log(&format!(
         "maintenance of the cluster until {until}: {reason}"
     ));
-    let reason = reason.to_string();
-    cluster_maintenance::save(system, &ClusterMaintenance { until, reason })?;
+    let maintenance = ClusterMaintenance {
+        until,
+        reason: reason.to_string(),
+        is_end_unknown: false,
+    };
+    cluster_maintenance::save(system, &maintenance)?;
     run(system, "systemctl", &["stop", "pacemaker"])
 }
 
-pub(super) fn end_if_due(system: &dyn System) -> Result<(), Message> {
-    match cluster_maintenance::read(system) {
-        Some(maintenance) if maintenance.until.0 > Moment::from(system.now()).0 => Ok(()),
-        _ => end(system),
+pub(super) fn end_if_due(context: Context<'_>) -> Result<(), Message> {
+    let system = context.system;
+    if cluster_maintenance::read(system).is_none_or(|it| it.is_over(Moment::from(system.now()))) {
+        return end(system);
     }
+    // Pacemaker's monitor does not run meanwhile.
+    stalled_writes::decide_again(context, &hostname::host(system)?);
+    Ok(())
 }
 
 pub(crate) fn end(system: &dyn System) -> Result<(), Message> {

@@ -25,6 +25,7 @@ mod stalled_writes;
 mod start;
 mod stop;
 mod switches;
+pub(crate) mod units;
 
 use crate::cli::common::Verbosity;
 use crate::core::exit::{CommandResult, Exit};

@@ -5,8 +5,7 @@ use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::qdevice;
 use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
-use crate::host::observe::inspect::drbd_state;
-use crate::host::observe::{cluster_status, hostname};
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::store::fences;
 use crate::system::System;
 use std::time::Duration;
@@ -25,7 +24,7 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
         .members
         .first()
         .is_some_and(|it| it.name.same_host(&us));
-    let drbd = drbd_state(system, &us);
+    let drbd = cluster_drbd::read(system, &us);
     // Pacemaker may not answer while Corosync waits for this vote.
     let no_notes = NodeAttributes::default();
     let data = OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &no_notes);

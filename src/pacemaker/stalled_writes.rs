@@ -9,14 +9,13 @@ use crate::core::names::HostName;
 use crate::core::names::unique;
 use crate::host::act::stalls;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
-use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers;
 
 /// Decides on each stall as the handler would, which can take half a minute for each.
 pub(super) fn decide_again(context: Context<'_>, us: &HostName) {
     let system = context.system;
-    let drbd = drbd_state(system, us);
+    let drbd = cluster_drbd::read(system, us);
     let stalls = stalls::abandoned(system, &drbd);
     // A silent peer whose fence is open would cost a timeout for each disk, and hold up what has to
     // follow that fence.

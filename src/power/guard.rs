@@ -14,8 +14,7 @@ use crate::core::names::{HostName, has_host};
 use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
-use crate::host::observe::inspect::drbd_state;
-use crate::host::observe::{cluster_status, hostname};
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
@@ -37,7 +36,7 @@ enum Ground<'a> {
     Emptied,
     /// `failover --power-off`: none of these hosts answers.
     Dead(&'a [HostName]),
-    /// The fence agent: the cluster has lost it.
+    /// The fence agent: the cluster has lost it, or a person has asked for its fence.
     Lost,
 }
 
@@ -118,6 +117,10 @@ impl<'a> Guard<'a> {
         readings.cloned().collect()
     }
 
+    pub(crate) fn has_seen_up(&self, host: &HostName) -> bool {
+        has_host(&self.living, host)
+    }
+
     /// Leaves the switches of this host out of the search for a swap.
     pub(crate) fn skip_switches_of(&mut self, host: &HostName) {
         self.living.retain(|it| !it.same_host(host));
@@ -194,12 +197,16 @@ impl<'a> Guard<'a> {
 }
 
 /// Refuses a host that is back in the cluster. Pacemaker never takes back the order to fence it.
+/// A drill with `stonith_admin` is meant for a healthy host.
 pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResult<ClusterStatus> {
     let until = system.clock() + TIME_TO_REJOIN;
     let mut was_back = false;
     loop {
         let status = cluster_status::status(system)
             .ok_or_else(|| failed(msg!("Pacemaker does not answer")))?;
+        if status.node(host).is_some_and(|node| node.has_typed_fence) {
+            return Ok(status);
+        }
         if status.node(host).is_some_and(|node| node.has_vote()) {
             let text = msg!("{} is in the cluster, so it is not switched off.", host);
             return Err(Failure::new(Exit::Refused, text));
@@ -227,7 +234,7 @@ fn is_in_corosync(system: &dyn System, host: &HostName) -> bool {
 
 pub(crate) fn own_data(system: &dyn System) -> CommandResult<OwnData> {
     let us = hostname::host(system)?;
-    let drbd = drbd_state(system, &us);
+    let drbd = cluster_drbd::read(system, &us);
     Ok(match cluster_status::attributes(system) {
         Ok(notes) if drbd.read_errors.is_empty() => {
             OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &notes)

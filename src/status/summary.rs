@@ -35,10 +35,8 @@ pub(super) fn print(
 }
 
 fn cluster(fleet: &Fleet, report: &ProblemReport) -> Message {
-    if !fleet.cluster_problems().is_empty() {
+    if !fleet.is_cluster_ready() {
         msg!("Cluster: NOT ready for a host's death")
-    } else if !fleet.has_vote_to_spare() {
-        msg!("Cluster: would not survive another death")
     } else if !report.problems.is_empty() {
         msg!("Cluster: running, but see the problems above")
     } else if let Some(limit) = fleet.layout_limit() {

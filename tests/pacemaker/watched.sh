@@ -24,7 +24,8 @@ equip() {
 	for other in $NODES; do echo "$other fence_plug plug=$other"; done >"$root/etc/xen/power-tab.txt"
 	chmod 600 "$root/etc/xen/power-tab.txt"
 	# The lab's ssh stays in the namespaces of its caller, so these go to the right host by themselves.
-	for tool in crm_mon cibadmin crm_attribute crm_node stonith_admin corosync-qdevice-tool corosync-qdevice-net-certutil; do
+	for tool in crm_mon cibadmin crm_attribute crm_node stonith_admin corosync-quorumtool corosync-cfgtool corosync-qdevice-tool \
+		corosync-qdevice-net-certutil; do
 		wrap "$ROOTS/$1/bin/$tool" "run $1 /usr/sbin/$tool"
 	done
 	wrap "$ROOTS/$1/bin/certutil" "run $1 /usr/bin/certutil"
@@ -168,6 +169,11 @@ has_no_suspension() {
 boots() {
 	lab power on "$1" >/dev/null
 	./cluster boot "$1"
+}
+
+# $1: a host, $2: the first 15 letters of a daemon's name, $3: the signal, if not TERM.
+signal_daemon() {
+	./cluster run "$1" sh -c "pkill -${3:-TERM} --ns \$\$ --nslist uts -x $2"
 }
 
 has_no_resync() {

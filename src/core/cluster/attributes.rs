@@ -16,8 +16,8 @@ pub(crate) const UNPROTECTED: &str = "xen-drbd-unprotected";
 /// The value of [`UNPROTECTED`] without any. No resource can have this name.
 const NO_RESOURCES: &str = "(none)";
 
-/// The value of [`UNPROTECTED`] from a host that cannot read its DRBD.
-pub(crate) const UNKNOWN_RESOURCES: &str = "(unknown)";
+/// The value of [`UNPROTECTED`] from a host with 0.6.0 that cannot read its DRBD.
+const UNKNOWN_RESOURCES: &str = "(unknown)";
 
 /// The domUs of this fenced host have been started elsewhere.
 pub(crate) const FAILED_OVER: &str = "xen-drbd-failed-over";

@@ -1,6 +1,6 @@
 //! Whether a member has what `setup ALL --cluster` would install today, and whether that works.
 
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::names::HostName;
 use crate::msg;
@@ -22,7 +22,11 @@ pub struct Installation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QdeviceReport {
     pub host: HostName,
+    /// The host has its vote.
     pub is_connected: bool,
+    /// corosync-qdevice does not run on the host.
+    #[serde(default)]
+    pub is_stopped: bool,
 }
 
 impl Installation {
@@ -48,17 +52,6 @@ impl Installation {
             notes.push(mended_by_setup(msg!(
                 "the cluster's configuration is outdated"
             )));
-        }
-        if let Some(qdevice) = self.qdevice.as_ref().filter(|it| !it.is_connected) {
-            let what = msg!(
-                "no connection to the qdevice {}: this host resets itself if the other one dies or reboots",
-                qdevice.host
-            );
-            let see = Advice::See("journalctl -u corosync-qdevice".to_string());
-            let replace = Advice::Do(msg!(
-                "If it is gone for good, repeat the set-up with another --qdevice."
-            ));
-            notes.push(Note::new(what, [see, replace]));
         }
         notes
     }

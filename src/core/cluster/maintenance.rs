@@ -16,10 +16,22 @@ pub(crate) const END_IF_DUE: &str = "end-maintenance-if-due";
 pub struct ClusterMaintenance {
     pub until: Moment,
     pub reason: String,
+    /// Its file cannot be read, so only the operator ends it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_end_unknown: bool,
 }
 
 impl ClusterMaintenance {
+    pub(crate) fn is_over(&self, now: Moment) -> bool {
+        !self.is_end_unknown && self.until.0 <= now.0
+    }
+
     pub(crate) fn description(&self) -> Message {
+        if self.is_end_unknown {
+            return msg!(
+                "in maintenance without a known end: no host is fenced or reset, and nothing fails over"
+            );
+        }
         msg!(
             "in maintenance until {} ({}): no host is fenced or reset, and nothing fails over",
             self.until.to_string(),

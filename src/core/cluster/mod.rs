@@ -9,11 +9,13 @@
 //! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
 //! * [`lead`] says how long a fence waits, and [`failed_fence`] why the last one has failed.
 //! * [`watchdog`] and [`qdevice`] are its optional parts, and [`installation`] says what a host lacks.
+//! * [`daemons`] is what Corosync and sbd show.
 //! * [`readiness`] is what a host has checked, and [`switch_check`] when it asks its switches.
 //! * [`unattended`] has the rules for a failover without a person.
 
 pub(crate) mod attributes;
 pub(crate) mod config;
+pub mod daemons;
 pub mod failed_fence;
 pub mod installation;
 pub(crate) mod lead;
@@ -43,6 +45,8 @@ pub struct ClusterReport {
     pub maintenance: Option<maintenance::ClusterMaintenance>,
     /// `None`: Pacemaker does not answer there.
     pub status: Option<ClusterStatus>,
+    /// `None` before version 0.7.0.
+    pub daemons: Option<daemons::Daemons>,
     /// The hosts for which its power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
     /// `None` from version 0.5.0.
@@ -53,4 +57,10 @@ pub struct ClusterReport {
     /// Pacemaker's fencer on this host does not list all fence devices. 0.5.0 does not check that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_fence_device: bool,
+}
+
+impl ClusterReport {
+    pub(crate) fn corosync(&self) -> Option<&daemons::CorosyncView> {
+        self.daemons.as_ref()?.corosync.as_ref()
+    }
 }

@@ -31,6 +31,9 @@ pub struct ClusterNode {
     /// which is then shown as online.
     #[serde(default)]
     pub has_pending_fence: bool,
+    /// Each fence that is under way was asked for with `stonith_admin`, and none by Pacemaker.
+    #[serde(default)]
+    pub has_typed_fence: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +94,7 @@ impl ClusterStatus {
                         .children()
                         .any(|on| on.attribute("name") == Some(name))
             });
+            let pending = pending_fences(&document, name);
             if let Ok(name) = name.parse() {
                 nodes.push(ClusterNode {
                     name,
@@ -98,7 +102,8 @@ impl ClusterStatus {
                     is_watching,
                     was_fenced: has_fence("success"),
                     has_failed_fence: has_fence("failed"),
-                    has_pending_fence: lacks_history || has_pending_fence(&document, element),
+                    has_pending_fence: lacks_history || !pending.is_empty(),
+                    has_typed_fence: !pending.is_empty() && pending.iter().all(is_typed),
                 });
             }
         }
@@ -184,19 +189,26 @@ impl ClusterStatus {
 }
 
 /// A fence whose origin has gone can stay in the history, but nobody completes it.
-fn has_pending_fence(document: &Document<'_>, node: Node<'_, '_>) -> bool {
+fn pending_fences<'a>(document: &'a Document<'a>, target: &str) -> Vec<Node<'a, 'a>> {
     let has_gone = |name: &str| {
         let mut named = document
             .descendants()
             .filter(|it| it.attribute("name") == Some(name));
         named.any(|it| node_state(it) == NodeState::Offline)
     };
-    document.descendants().any(|event| {
+    let pending = document.descendants().filter(|event| {
         event.has_tag_name("fence_event")
-            && event.attribute("target") == node.attribute("name")
+            && event.attribute("target") == Some(target)
             && event.attribute("status") == Some("pending")
             && !event.attribute("origin").is_some_and(has_gone)
-    })
+    });
+    pending.collect()
+}
+
+/// The client is the name of a program and its pid.
+fn is_typed(fence: &Node<'_, '_>) -> bool {
+    let client = fence.attribute("client").unwrap_or_default();
+    client.starts_with("stonith_admin.")
 }
 
 fn is_true(element: Node<'_, '_>, attribute: &str) -> bool {
@@ -280,6 +292,24 @@ mod tests {
         assert!(is_pending(r#"<fence_history status="102"/>"#));
         assert!(!is_pending("<fence_history/>"));
         assert!(!is_pending(""));
+    }
+
+    #[test]
+    fn a_fence_is_typed_only_if_pacemaker_has_asked_for_none() {
+        let event = |client: &str, status: &str| {
+            format!(r#"<fence_event target="beta" client="{client}.7" status="{status}"/>"#)
+        };
+        let typed = event("stonith_admin", "pending");
+        for (history, expected) in [
+            (typed.clone(), true),
+            (typed + &event("pacemaker-controld", "pending"), false),
+            (event("stonith_admin", "failed"), false),
+            (r#"<fence_history status="102"/>"#.to_string(), false),
+        ] {
+            let status = status(FENCING, "true", WELL, &history);
+            let node = status.node(&beta()).unwrap();
+            assert_eq!(node.has_typed_fence, expected, "{history}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ const MAX_HOURS: u64 = 8;
 /// The last answer of one way. Its host was up then.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WayCheck {
-    asked_at: Moment,
+    pub asked_at: Moment,
     /// The hours until it is asked again.
     hours: u64,
     pub has_answered: bool,

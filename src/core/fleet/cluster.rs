@@ -36,21 +36,8 @@ impl Fleet {
         reports.find_map(|(_, report)| report.status.as_ref().filter(|status| status.has_quorum))
     }
 
-    /// Whether the hosts that are online would keep their quorum without one of them.
-    pub(crate) fn has_vote_to_spare(&self) -> bool {
-        let reports = self.cluster_reports().into_iter();
-        let mut qdevices = reports.filter_map(|(_, report)| report.installation.qdevice.as_ref());
-        if qdevices.any(|qdevice| !qdevice.is_connected) {
-            return false;
-        }
-        self.cluster_status().is_some_and(|status| {
-            let voting = status.nodes.iter().filter(|node| node.has_vote());
-            let (votes, all) = (voting.count(), status.nodes.len());
-            votes == all || (votes.saturating_sub(1)) * 2 > all
-        })
-    }
-
-    /// What would keep the cluster from failing over a host that answers now.
+    /// The conditions of "ready" that are not met, or cannot be checked. Whatever says whether the
+    /// cluster is ready is a view of this list.
     pub(crate) fn cluster_problems(&self) -> Vec<Diagnostic> {
         if !self.has_cluster() {
             return Vec::new();
@@ -75,20 +62,44 @@ impl Fleet {
                 add(host.into(), note);
             }
         }
-        for (subject, note) in self.readiness_problems() {
+        let others = [
+            self.daemon_problems(),
+            self.readiness_problems(),
+            self.unchecked_members(),
+        ];
+        for (subject, note) in others.concat() {
             add(subject, note);
         }
         problems
     }
 
-    /// For `check`. In `status`, each of these hosts has a problem of its own, which says more.
-    pub(crate) fn pending_fences(&self) -> Vec<Diagnostic> {
+    /// The members whose part could not be seen. One without a vote is named for that.
+    fn unchecked_members(&self) -> Vec<(Subject, Note)> {
         let mut problems = Vec::new();
-        for node in self.cluster_status().iter().flat_map(|it| &it.nodes) {
-            if node.state == NodeState::Unclean {
-                let what = msg!("it has lost {}, and has not fenced it yet", node.name);
-                let note = Note::new(what, [OwnCommand::StatusOfFleet.as_see()]);
-                problems.push(Diagnostic::new(Subject::Cluster, Severity::Warning, note));
+        for inventory in self.inventories() {
+            let Some(report) = &inventory.cluster else {
+                continue;
+            };
+            if !inventory.read_errors.is_empty() {
+                let what = msg!("its DRBD cannot be read, so it may not take over a domU");
+                problems.push((Subject::from(&inventory.host), what.into()));
+            }
+            if report.daemons.is_none() {
+                let what = msg!("its xen-drbd is too old to check Corosync and sbd; upgrade it");
+                problems.push((Subject::from(&inventory.host), what.into()));
+            }
+        }
+        let Some(status) = self.cluster_status() else {
+            return problems;
+        };
+        let without_vote = self.hosts_without_vote();
+        for ClusterNode { name, .. } in &status.nodes {
+            // Without `--fleet` no other host is asked, and each reports its own part.
+            let is_silent = self.missing_hosts().any(|(host, _)| host.same_host(name));
+            let is_in_doubt = is_silent || !status.is_watching(name);
+            if is_in_doubt && !self.has_answered(name) && !has_host(&without_vote, name) {
+                let what = msg!("cannot check whether {} could take over a domU", name);
+                problems.push((Subject::Cluster, what.into()));
             }
         }
         problems

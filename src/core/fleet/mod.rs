@@ -40,6 +40,7 @@
 mod after_fence;
 mod causes;
 mod cluster;
+mod cluster_daemons;
 mod dependents;
 mod diagnosis;
 mod disk_diagnosis;

@@ -24,7 +24,7 @@ impl Fleet {
 
     /// Whether the cluster would fence a host that crashed now, and begin its failover.
     pub(crate) fn is_cluster_ready(&self) -> bool {
-        self.cluster_problems().is_empty() && self.has_vote_to_spare()
+        self.cluster_problems().is_empty()
     }
 
     pub(crate) fn layout_limit(&self) -> Option<LayoutLimit> {

@@ -1,12 +1,15 @@
-//! Whether the cluster can do without a host. With a watchdog, the hosts that it would leave without
-//! a quorum reset themselves.
+//! Which votes the cluster lacks, and whether it can do without a host. With a watchdog, hosts
+//! without a quorum reset themselves.
 
 use super::Fleet;
 use crate::core::advice::{Advice, Note};
-use crate::core::cluster::installation::Installation;
+use crate::core::cluster::ClusterReport;
+use crate::core::cluster::installation::{Installation, QdeviceReport};
 use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::command::OwnCommand;
-use crate::core::names::{HostName, join};
+use crate::core::diagnostic::Subject;
+use crate::core::message::Message;
+use crate::core::names::{HostName, has_host, join};
 use crate::msg;
 
 /// What the reboot of this host would do to others.
@@ -16,7 +19,97 @@ pub(crate) struct Resets {
     pub hits_host_that_stays: bool,
 }
 
+/// No host is reset in a maintenance, whichever votes are missing.
+fn way_out(condition: Message) -> Advice {
+    OwnCommand::BeginClusterMaintenance.as_fix_if(condition)
+}
+
 impl Fleet {
+    /// A host whose votes count: it has a quorum, and its Corosync has shown them.
+    fn voting_report(&self) -> Option<(&ClusterReport, &[HostName])> {
+        let mut reports = self.cluster_reports().into_iter();
+        reports.find_map(|(_, report)| {
+            report.status.as_ref().filter(|status| status.has_quorum)?;
+            Some((report, &report.corosync()?.voters[..]))
+        })
+    }
+
+    pub(super) fn hosts_without_vote(&self) -> Vec<HostName> {
+        let Some((report, voters)) = self.voting_report() else {
+            return Vec::new();
+        };
+        let mut missing = report.members.clone();
+        missing.retain(|host| !has_host(voters, host));
+        missing
+    }
+
+    pub(super) fn missing_votes(&self) -> Vec<(Subject, Note)> {
+        let mut problems =
+            Vec::from_iter(self.missing_hosts_note().map(|it| (Subject::Cluster, it)));
+        for (host, report) in self.cluster_reports() {
+            // Pacemaker starts the daemon that it needs.
+            let is_missed = |it: &&QdeviceReport| !it.is_stopped || report.status.is_some();
+            let qdevice = report.installation.qdevice.as_ref().filter(is_missed);
+            if let Some(qdevice) = qdevice.filter(|it| !it.is_connected) {
+                let mut note = missing_qdevice_note(host, qdevice);
+                if report.maintenance.is_none() {
+                    note.advice.push(way_out(msg!("a host must reboot first")));
+                } else if !qdevice.is_stopped {
+                    note.what = msg!("no connection to the qdevice {}", qdevice.host);
+                }
+                problems.push((host.into(), note));
+            }
+        }
+        problems
+    }
+
+    /// Says what the hosts that are left would not survive.
+    fn missing_hosts_note(&self) -> Option<Note> {
+        let (report, voters) = self.voting_report()?;
+        let missing = self.hosts_without_vote();
+        if missing.is_empty() {
+            return None;
+        }
+        let (names, left) = (join(&missing, ", "), join(voters, ", "));
+        let has_vote_to_spare = (voters.len() - 1) * 2 > report.members.len();
+        let mut advice = Vec::new();
+        let what = if has_vote_to_spare {
+            msg!("no vote from {}", names)
+        } else if !report.has_watchdog {
+            msg!(
+                "no vote from {}, so nothing fails over after another death",
+                names
+            )
+        } else if let Some(qdevice) = &report.installation.qdevice {
+            advice.push(way_out(msg!("one of them must go down")));
+            msg!(
+                "no vote from {}: the watchdog resets {} if the qdevice {} or the network switch fails or reboots",
+                names,
+                left,
+                qdevice.host
+            )
+        } else {
+            advice.push(way_out(msg!("one of them must go down")));
+            msg!(
+                "no vote from {}: if one of {} dies or reboots, the watchdog resets the rest",
+                names,
+                left
+            )
+        };
+        let nodes = report.status.iter().flat_map(|status| &status.nodes);
+        for node in nodes.filter(|node| node.state == NodeState::Unclean) {
+            advice.push(Advice::Do(msg!("{} is not fenced yet.", node.name)));
+        }
+        // A host whose disks have all moved stays a member until the next set-up.
+        let inventories = self.inventories();
+        let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
+        let has_disks = |host: &HostName| resources.iter().any(|it| it.has_host(host));
+        if !missing.iter().any(has_disks) && voters.len() > 1 {
+            advice.push(OwnCommand::SetupCluster.as_fix_if(msg!("it is retired")));
+        }
+        Some(Note::new(what, advice))
+    }
+
     fn is_leaving(&self, node: &ClusterNode) -> bool {
         let mut inventories = self.inventories().into_iter();
         inventories.any(|it| it.host.same_host(&node.name) && it.may_go_down)
@@ -95,10 +188,35 @@ impl Fleet {
                 node.name
             )));
         }
+        advice.push(way_out(msg!("it must go down all the same")));
         advice.push(OwnCommand::StatusOfFleet.as_see());
         Some(Resets {
             note: Note::new(what, advice),
             hits_host_that_stays: armed.iter().any(|node| !self.is_leaving(node)),
         })
     }
+}
+
+fn missing_qdevice_note(host: &HostName, qdevice: &QdeviceReport) -> Note {
+    if qdevice.is_stopped {
+        let what = msg!(
+            "corosync-qdevice is not running: this host resets itself if the other one dies or reboots"
+        );
+        let start = Advice::Fix("systemctl start corosync-qdevice".to_string());
+        return Note::new(what, [start.on(host)]);
+    }
+    let what = msg!(
+        "no connection to the qdevice {}: this host resets itself if the other one dies or reboots",
+        qdevice.host
+    );
+    let advice = [
+        Advice::Do(msg!(
+            "Check that it runs, and that no firewall blocks TCP port 5403."
+        )),
+        Advice::See("journalctl -u corosync-qdevice".to_string()).on(host),
+        Advice::Do(msg!(
+            "If it is gone for good, repeat the set-up with another --qdevice."
+        )),
+    ];
+    Note::new(what, advice)
 }

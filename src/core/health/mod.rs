@@ -220,10 +220,8 @@ impl Finding {
 
     /// Whether the cluster would fail over now. There is no finding without one.
     pub(crate) fn of_cluster(fleet: &Fleet) -> Vec<Finding> {
-        let mut problems = fleet.cluster_problems();
-        problems.extend(fleet.pending_fences());
         let mut found = Vec::new();
-        for problem in problems {
+        for problem in fleet.cluster_problems() {
             found.push(Finding::warning(problem.subject, "cluster", problem.note));
         }
         if fleet.has_cluster() && found.is_empty() {

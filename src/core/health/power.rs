@@ -2,10 +2,11 @@
 
 use super::Finding;
 use crate::core::advice::Note;
+use crate::core::cluster::switch_check::WayCheck;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::Fleet;
 use crate::core::names::{HostName, has_host, unique};
-use crate::core::power::{POWER_TAB, Power, PowerTable, WayReading, has_separate_outlets};
+use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_separate_outlets};
 use crate::core::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::similar::did_you_mean;
 use crate::msg;
@@ -15,8 +16,10 @@ const CHECK: &str = "power";
 
 pub(crate) struct PowerFacts<'a> {
     pub table: &'a PowerTable,
-    /// One for each way of the table.
+    /// One for each way of the table, if they were asked.
     pub readings: Vec<WayReading<'a>>,
+    /// Otherwise each way with its last answer.
+    pub stored_checks: Vec<(&'a Way, Option<WayCheck>)>,
     /// The options of each agent that has listed them.
     pub known_options: BTreeMap<&'a str, Vec<String>>,
     pub accepts_bmc_only: bool,
@@ -114,6 +117,11 @@ impl PowerFacts<'_> {
                 });
             }
         }
+        for (way, check) in &self.stored_checks {
+            if way.host.same_host(host) {
+                found.push(stored_finding(host, way, check.as_ref()));
+            }
+        }
         // In a cluster, this is a limit of its layout.
         if self.table.has_only_bmc(host) && !self.accepts_bmc_only && !self.fleet.has_cluster() {
             let what = msg!(
@@ -129,5 +137,25 @@ impl PowerFacts<'_> {
             found.push(Finding::warning(host, CHECK, what));
         }
         found
+    }
+}
+
+fn stored_finding(host: &HostName, way: &Way, check: Option<&WayCheck>) -> Finding {
+    let Some(check) = check else {
+        let what = msg!(
+            "{}: not asked yet; a check that is typed on this host asks it",
+            way.to_string()
+        );
+        return Finding::ok(host, CHECK, what);
+    };
+    let answer = match &check.fault {
+        Some(fault) => fault.why.to_message(),
+        None => msg!("{}: it works", way.to_string()),
+    };
+    let what = msg!("as of {}: {}", check.asked_at.to_string(), answer);
+    match &check.fault {
+        Some(fault) if fault.is_of_other_machine => Finding::fault(host, CHECK, what),
+        Some(_) => Finding::warning(host, CHECK, what),
+        None => Finding::ok(host, CHECK, what),
     }
 }

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum OwnFile {
     /// The domU's own cap, saved while a migration slows it.
     Cap(DomuName),
+    ClusterMaintenance,
     DeadHosts,
     BootState,
     DiskJob,
@@ -67,6 +68,9 @@ impl OwnFile {
             OwnFile::DomuNotes(domu) if has_config(domu) => None,
             OwnFile::DomuNotes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
             OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"))),
+            OwnFile::ClusterMaintenance => {
+                Some(OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done")))
+            }
             OwnFile::StateFileCopy => Some(Advice::Fix(format!("cp {} {path}", status_file::PATH))),
             _ => Some(move_away),
         };
@@ -80,6 +84,7 @@ impl OwnFile {
     fn consequence(&self) -> Message {
         match self {
             OwnFile::Cap(domu) => msg!("{} may still be slowed by a migration", domu),
+            OwnFile::ClusterMaintenance => msg!("the cluster's maintenance does not end here"),
             OwnFile::DeadHosts => msg!("no host counts as dead until the next failover"),
             OwnFile::BootState => msg!("the decisions of xen-drbd-auto since the boot are lost"),
             OwnFile::DiskJob => msg!("only the other hosts know of this work on a disk"),

@@ -15,6 +15,7 @@ use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, RoomPlan};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
+use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Part, Reader, Work};
 use crate::failover::overlooked;
 use crate::failover::views;
@@ -82,7 +83,7 @@ pub(in crate::failover) fn run_part(
     Ok(())
 }
 
-/// The failover of each domU makes all checks itself.
+/// The failover of each domU makes all other checks itself.
 fn start_share(
     context: Context<'_>,
     job: &Job,
@@ -91,6 +92,13 @@ fn start_share(
 ) -> CommandResult<()> {
     let system = context.system;
     let us = hostname::host(system)?;
+    // Without a person, each start needs a completed fence anyway.
+    if !job.is_dry_run
+        && !job.is_unattended()
+        && let Some(note) = cluster_checks::heard_by_cluster(system, &job.dead)
+    {
+        return Err(Failure::of_note(Exit::Refused, note));
+    }
     let drbd = inspect::drbd_state(system, &us);
     // The coordinator may have heard of the fence before this host has.
     if !job.is_dry_run {

@@ -44,6 +44,9 @@ pub(super) fn print_warnings(
     }
     // The next warnings are printed as errors, so that they get past the `--quiet` with which
     // `failover ALL` runs this.
+    if let Some(warning) = &checked.cluster_warning {
+        console.print_message(To::Err, warning);
+    }
     for doubt in unique(plan.permit.doubts().iter().chain(old_data)) {
         console.print_message(To::Err, &doubt.warning());
     }

@@ -71,7 +71,13 @@ pub(in crate::failover) fn survey(
     };
     check_are_down(&fleet, &job.dead)?;
     let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
-    if job.voucher != Voucher::Cluster && !is_part && !is_still_on {
+    // A part may come from a peer, whose word counts for nothing here.
+    let must_be_lost = if is_part {
+        !job.is_dry_run
+    } else {
+        job.voucher != Voucher::Cluster && !is_still_on
+    };
+    if must_be_lost {
         cluster_checks::wait_until_lost(context, &fleet, &job.dead)?;
     }
     job.denied_by = fleet.hosts_that_deny_the_key();

@@ -8,6 +8,7 @@ use super::cluster_notes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_stalled_by_fencing;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host};
 use crate::drbd;
@@ -19,6 +20,8 @@ use crate::system::System;
 pub(crate) struct Stall<'a> {
     pub resource: &'a ResourceName,
     pub lost_links: Vec<DrbdLink<'a>>,
+    configured: &'a ResourceConfig,
+    version: Option<DrbdVersion>,
 }
 
 /// The lock that DRBD's handler holds while it works on the resource.
@@ -37,6 +40,8 @@ pub(crate) fn find(drbd: &DrbdState) -> Vec<Stall<'_>> {
             stalls.push(Stall {
                 resource,
                 lost_links,
+                configured,
+                version: drbd.major_version,
             });
         }
     }
@@ -102,7 +107,7 @@ impl Stall<'_> {
                 system.log(&format!("{resource}: {}", why.english()));
             }
         }
-        drbd::resume_io(system, resource)?;
+        drbd::resume_io(system, self.version, self.configured)?;
         system.log(&format!("{resource}: its writes go on without its peer"));
         Ok(())
     }

@@ -1,29 +1,38 @@
 //! Reads what `setup ALL --cluster` has installed here: its files, sbd, the watchdog and the qdevice.
 
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS};
+use crate::core::cluster::daemons::Daemons;
 use crate::core::cluster::installation::{Installation, QdeviceReport};
 use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
-use crate::host::observe::cluster_status::run_tool;
+use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::system::System;
 use std::path::Path;
 
 /// Debian makes this link when sbd is installed.
 const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
-const SBD_PID: &str = "/run/sbd.pid";
-const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
+pub(super) const SBD_PID: &str = "/run/sbd.pid";
+pub(super) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
-pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Installation {
+pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemons) -> Installation {
+    let has_vote = daemons
+        .corosync
+        .as_ref()
+        .is_some_and(|it| it.has_qdevice_vote);
     Installation {
         is_outdated: is_outdated(system, config),
         has_stray_sbd: !config.has_watchdog && uses_sbd_without_disk(system),
         lacks_watchdog_device: config.has_watchdog && !watchdog_device(system).exists,
         has_softdog: config.has_watchdog && has_softdog(system),
-        qdevice: config.qdevice.as_ref().map(|qdevice| QdeviceReport {
-            host: qdevice.host.clone(),
-            is_connected: is_qdevice_connected(system),
+        qdevice: config.qdevice.as_ref().map(|qdevice| {
+            let daemon = cluster_daemons::qdevice(system);
+            QdeviceReport {
+                host: qdevice.host.clone(),
+                is_connected: daemon == QdeviceDaemon::Connected && has_vote,
+                is_stopped: daemon == QdeviceDaemon::Stopped,
+            }
         }),
     }
 }
@@ -84,14 +93,7 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
     }
 }
 
-pub(crate) fn is_qdevice_connected(system: &dyn System) -> bool {
-    let shown = run_tool(system, "corosync-qdevice-tool", &["-s"]).unwrap_or_default();
-    shown
-        .lines()
-        .any(|line| line.split_whitespace().eq(["State:", "Connected"]))
-}
-
-fn text_of(system: &dyn System, path: &str) -> String {
+pub(super) fn text_of(system: &dyn System, path: &str) -> String {
     String::from_utf8_lossy(&system.read(Path::new(path)).unwrap_or_default()).into_owned()
 }
 

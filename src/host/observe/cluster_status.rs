@@ -10,8 +10,8 @@ use crate::core::fencing::ClusterView;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
-use crate::host::observe::cluster_installation;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::{cluster_daemons, cluster_installation};
 use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// The time limit for each call of Pacemaker's other tools. It is short, because DRBD waits for its
 /// handlers.
-const TOOL_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const TOOL_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) fn is_running(system: &dyn System) -> bool {
     crm_mon(system).is_ok_and(|output| output.is_success())
@@ -63,6 +63,12 @@ pub(crate) fn attributes(system: &dyn System) -> Result<NodeAttributes, Message>
     NodeAttributes::parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
 
+/// The attributes as Pacemaker has last saved them here, for while it is stopped.
+pub(crate) fn stored_attributes(system: &dyn System) -> NodeAttributes {
+    let text = cluster_installation::text_of(system, cluster_installation::CIB);
+    NodeAttributes::parse(&text).unwrap_or_default()
+}
+
 /// Runs one of Pacemaker's tools, and returns what it has printed.
 pub(crate) fn run_tool(
     system: &dyn System,
@@ -93,11 +99,13 @@ pub(crate) fn report(
     let config = our_config(system)?;
     let status = status(system);
     let is_watching = status.as_ref().is_some_and(|status| status.is_watching(us));
+    let daemons = cluster_daemons::read(system, &config);
     Some(ClusterReport {
         lacks_fence_device: is_watching && !has_fence_devices(system, &config).unwrap_or(false),
         members: config.names(),
         has_watchdog: config.has_watchdog,
-        installation: cluster_installation::read(system, &config),
+        installation: cluster_installation::read(system, &config, &daemons),
+        daemons: Some(daemons),
         maintenance: cluster_maintenance::read(system),
         status,
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
@@ -119,7 +127,18 @@ pub(crate) fn has_fence_devices(
 
 /// The resources of drbd.conf that are not [protected](is_protected).
 pub(crate) fn unprotected_resources(system: &dyn System, drbd: &DrbdState) -> Vec<ResourceName> {
-    unprotected_with(drbd, fencing_in_force(system, drbd))
+    unprotected_with(drbd, fencing_in_force(system, drbd, |_| false))
+}
+
+/// The same for this host's note in the cluster. What the kernel does not show stays as noted.
+pub(crate) fn unprotected_to_note(
+    system: &dyn System,
+    us: &HostName,
+    drbd: &DrbdState,
+    noted: &NodeAttributes,
+) -> Vec<ResourceName> {
+    let was_protected = |resource: &ResourceName| noted.was_protected(us, resource);
+    unprotected_with(drbd, fencing_in_force(system, drbd, was_protected))
 }
 
 /// The same by drbd.conf alone, which runs no program.
@@ -144,8 +163,12 @@ fn unprotected_with(drbd: &DrbdState, policies: Vec<Fencing>) -> Vec<ResourceNam
 
 /// For each resource of drbd.conf. One that is down will get the policy of the file. So will one
 /// of DRBD 8 without a disk: the policy belongs to the disk, and without one no write is confirmed
-/// that the peer lacks.
-pub(crate) fn fencing_in_force(system: &dyn System, drbd: &DrbdState) -> Vec<Fencing> {
+/// that the peer lacks. `had_stonith` answers for one whose options cannot be read.
+pub(crate) fn fencing_in_force(
+    system: &dyn System,
+    drbd: &DrbdState,
+    had_stonith: impl Fn(&ResourceName) -> bool,
+) -> Vec<Fencing> {
     let shown = drbd::parse_show_all(system.run(&drbd::argv::show_all()));
     let mut policies = Vec::new();
     for configured in &drbd.conf.resources {
@@ -167,7 +190,11 @@ pub(crate) fn fencing_in_force(system: &dyn System, drbd: &DrbdState) -> Vec<Fen
                 .map(|it| it.options),
             None => Some(configured.options.clone()),
         };
-        policies.push(options.map_or(Fencing::DontCare, |options| options.fencing));
+        policies.push(match options {
+            Some(options) => options.fencing,
+            None if had_stonith(&configured.resource) => Fencing::Stonith,
+            None => Fencing::DontCare,
+        });
     }
     policies
 }

@@ -5,6 +5,8 @@ pub(crate) mod block_layers;
 mod bridges;
 mod capacity;
 pub(crate) mod cib;
+pub(crate) mod cluster_daemons;
+pub(crate) mod cluster_drbd;
 pub(crate) mod cluster_installation;
 pub(crate) mod cluster_status;
 pub(crate) mod config_search;

@@ -50,8 +50,25 @@ pub(crate) fn end_own_fence(
     }
     let holds_for_all = |report: &FenceReport| report.is_clear && report.has_quorum;
     let reports = ping(system, us, &near);
-    // A standby that is outside the cluster learns of the fence when it joins, so the others count.
-    if reports.iter().any(holds_for_all) || ping(system, us, &far).iter().any(holds_for_all) {
+    let is_clear = match cluster_status::status(system) {
+        // The others show this host as online, so only their fencers tell of a fence that is under
+        // way. One that has just crashed knows of none for 30 seconds, so one objection counts.
+        Some(status) => {
+            let all = [reports.clone(), ping(system, us, &far)].concat();
+            if status.node(us).is_some_and(|node| node.has_pending_fence)
+                || all.iter().any(|it| it.has_quorum && !it.is_clear)
+            {
+                return near.into_iter().next();
+            }
+            all.iter().any(holds_for_all)
+        }
+        // A standby that is outside the cluster learns of the fence when it joins, so the others
+        // count.
+        None => {
+            reports.iter().any(holds_for_all) || ping(system, us, &far).iter().any(holds_for_all)
+        }
+    };
+    if is_clear {
         return None;
     }
     let mut asked = near.into_iter().zip(reports);

@@ -7,8 +7,8 @@
 use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::host::store::{
-    autostart_files, caps, dead_hosts, disk_jobs, domu_lists, domu_notes, former_replicas, history,
-    maintenance, rewritten_uuids, shutdown_list, status_file,
+    autostart_files, caps, cluster_maintenance, dead_hosts, disk_jobs, domu_lists, domu_notes,
+    former_replicas, history, maintenance, rewritten_uuids, shutdown_list, status_file,
 };
 use crate::msg;
 use crate::system::System;
@@ -36,6 +36,7 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     autostart_files::audit(&mut audit);
     caps::audit(&mut audit);
+    cluster_maintenance::audit(&mut audit);
     dead_hosts::audit(&mut audit);
     disk_jobs::audit(&mut audit);
     domu_lists::audit(&mut audit);

@@ -1,19 +1,36 @@
 //! Stores the maintenance of the cluster. systemd does not start Pacemaker while this file exists.
 
 use crate::core::cluster::maintenance::ClusterMaintenance;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
+use crate::core::status_file::Moment;
+use crate::host::store::audit::FileAudit;
 use crate::msg;
 use crate::system::System;
+use std::io::ErrorKind;
 use std::path::Path;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/cluster-maintenance.json";
 
-/// A damaged file counts as a maintenance that is over, and the timer removes it.
+/// A damaged file counts as a maintenance without an end. The work may still be going on.
 pub(crate) fn read(system: &dyn System) -> Option<ClusterMaintenance> {
-    serde_json::from_slice(&system.read(Path::new(PATH)).ok()?).ok()
+    let bytes = match system.read(Path::new(PATH)) {
+        Err(why) if why.kind() == ErrorKind::NotFound => return None,
+        bytes => bytes.unwrap_or_default(),
+    };
+    let endless = ClusterMaintenance {
+        until: Moment(0),
+        reason: PATH.to_string(),
+        is_end_unknown: true,
+    };
+    Some(serde_json::from_slice(&bytes).unwrap_or(endless))
 }
 
 pub(crate) fn save(system: &dyn System, maintenance: &ClusterMaintenance) -> Result<(), Message> {
     let written = system.replace(Path::new(PATH), &serde_json::to_vec(maintenance)?);
     written.map_err(|why| msg!("{}: {}", PATH, why))
+}
+
+pub(super) fn audit(audit: &mut FileAudit<'_>) {
+    audit.check_json::<ClusterMaintenance>(OwnFile::ClusterMaintenance, PATH);
 }

@@ -14,7 +14,8 @@ const PATH: &str = "/run/xen-migrate/fences.json";
 
 const WATCHING_MARK: &str = "/run/xen-migrate/watching-hosts";
 
-const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
+/// sbd's unit reads it as settings. Its delay lets a fence end, so only a boot needs that.
+pub(crate) const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
 
 /// A fence ends a boot, so none stands against a host for which this is true.
 pub(crate) fn has_joined_since_boot(system: &dyn System) -> bool {
@@ -22,7 +23,7 @@ pub(crate) fn has_joined_since_boot(system: &dyn System) -> bool {
 }
 
 pub(crate) fn set_joined(system: &dyn System) -> Result<(), Message> {
-    let written = system.replace(Path::new(JOINED_MARK), b"");
+    let written = system.replace(Path::new(JOINED_MARK), b"SBD_DELAY_START=0\n");
     written.map_err(|why| msg!("{}: {}", JOINED_MARK, why))
 }
 

@@ -19,6 +19,7 @@ use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{domu_lists, power_tab, settings};
 use crate::msg;
 use crate::power;
@@ -36,7 +37,7 @@ pub(super) fn findings(
     if let Some(fleet) = whole_fleet {
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
-        found.extend(power_switches(context.system, fleet));
+        found.extend(power_switches(context, fleet));
         found.extend(cluster(context.system, fleet));
     }
     found.extend(failed_disks(facts, &host_state));
@@ -47,35 +48,43 @@ pub(super) fn findings(
     Ok(found)
 }
 
-/// Asks every switch of power-tab.txt. A host without that file has no finding.
-fn power_switches(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
+/// Asks every switch of power-tab.txt, unless a peer has passed the command: no migration key may
+/// use a switch. A host without that file has no finding.
+fn power_switches(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
+    let system = context.system;
     let table = match power_tab::read(system) {
         Ok(table) if table.ways.is_empty() => return Vec::new(),
         Ok(table) => table,
         Err(note) => return vec![table_finding(note)],
     };
-    let switches = table.ways.iter().flat_map(|way| &way.switches);
-    let mut known_options = BTreeMap::new();
-    for agent in unique(switches.map(|switch| switch.agent.as_str())) {
-        if let Some(options) = power::known_options(system, agent) {
-            known_options.insert(agent, options);
-        }
-    }
-    let facts = PowerFacts {
+    let mut facts = PowerFacts {
         table: &table,
-        readings: power::read(system, &Vec::from_iter(&table.ways)),
-        known_options,
+        readings: Vec::new(),
+        stored_checks: Vec::new(),
+        known_options: BTreeMap::new(),
         accepts_bmc_only: settings::read_without_warnings(system, SettingsFile::Migrate)
             .accepts_bmc_only,
         fleet,
     };
-    let mut found = facts.findings();
-    if fleet.here.cluster.is_some() {
-        let mut readings = facts.readings;
-        readings.retain(|reading| fleet.has_answered(&reading.way.host));
-        let recorded = power::checks::record(system, &fleet.here.host, &table, readings);
-        found.extend(recorded.err().map(|why| table_finding(why.into())));
+    if context.requester.is_some() {
+        let checks = SwitchChecks::read(system);
+        let with_check = |way| (way, checks.of(way).cloned());
+        facts.stored_checks = table.ways.iter().map(with_check).collect();
+        return facts.findings();
     }
+
+    let switches = table.ways.iter().flat_map(|way| &way.switches);
+    for agent in unique(switches.map(|switch| switch.agent.as_str())) {
+        if let Some(options) = power::known_options(system, agent) {
+            facts.known_options.insert(agent, options);
+        }
+    }
+    facts.readings = power::read(system, &Vec::from_iter(&table.ways));
+    let mut found = facts.findings();
+    let mut readings = facts.readings;
+    readings.retain(|reading| fleet.has_answered(&reading.way.host));
+    let recorded = power::checks::record(system, &fleet.here.host, &table, readings);
+    found.extend(recorded.err().map(|why| table_finding(why.into())));
     found
 }
 

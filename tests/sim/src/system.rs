@@ -456,6 +456,10 @@ impl System for SimSystem<'_> {
         }
         self.access(path)?;
         let path = name;
+        // The link of an open file is kept as a file with its target.
+        if path.starts_with("/proc/") && path.contains("/fd/") {
+            return Ok(self.lab.file(&self.host, &path).unwrap_or_default());
+        }
         let target = self.lab.with(|f| f.resolve_stacked(&self.host, &path));
         Ok(target.unwrap_or_else(|| path.into_owned()))
     }

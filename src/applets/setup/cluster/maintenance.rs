@@ -6,11 +6,14 @@ use super::steps::ClusterStep;
 use crate::applets::setup::all_hosts::FleetSetup;
 use crate::applets::setup::steps::SetupStep;
 use crate::cli::xen_migrate::MaintenanceArgs;
+use crate::core::cluster::daemons::CorosyncView;
 use crate::core::cluster::plan::ClusterFacts;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::names::{HostName, has_host, join};
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
+use crate::host::observe::{cluster_daemons, cluster_status};
 use crate::host::store::cluster_maintenance;
+use crate::system::System;
 use crate::{fleet, msg};
 
 pub(in crate::applets) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
@@ -37,7 +40,7 @@ pub(in crate::applets) fn run(context: Context<'_>, args: &MaintenanceArgs) -> C
     Ok(Exit::Done)
 }
 
-/// Returns whether all hosts have done it.
+/// Returns whether all hosts have done it that the cluster still hears.
 fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
     let lock = context
         .system
@@ -56,8 +59,30 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
         }
         _ => ClusterStep::EndMaintenance,
     };
+    let absent = absent_members(context.system, &setup.host_names());
+    if !absent.is_empty() {
+        context.warn(msg!(
+            "Not told, because the cluster does not hear it either: {}. If it returns meanwhile, repeat this command.",
+            join(absent, ", ")
+        ));
+        setup.has_problems = false;
+    }
     setup.on_each_host(|_| SetupStep::Cluster(step.clone()));
     Ok(!setup.has_problems)
+}
+
+/// The members that were not reached, if Corosync hears none of them.
+fn absent_members(system: &dyn System, reached: &[HostName]) -> Vec<HostName> {
+    let Some(config) = cluster_status::our_config(system) else {
+        return Vec::new();
+    };
+    let mut missed = config.names();
+    missed.retain(|host| !has_host(reached, host));
+    let hears_none = |view: CorosyncView| !missed.iter().any(|it| has_host(&view.voters, it));
+    if missed.is_empty() || !cluster_daemons::corosync(system, &config).is_some_and(hears_none) {
+        return Vec::new();
+    }
+    missed
 }
 
 /// Of those that answer. A UPS does not wait for a host that is being repaired.

@@ -9,6 +9,7 @@ mod qdevice;
 mod qnetd;
 pub(super) mod steps;
 pub(super) mod switches;
+mod trial;
 mod watchdog;
 
 use super::all_hosts::FleetSetup;
@@ -85,15 +86,20 @@ pub(super) fn set_up(
         return Err(failed(incomplete.to_message()));
     }
     install(setup, args, &facts, &config, signer.as_ref())
-        .map_err(|failure| failure.with_cause(incomplete))?;
+        .map_err(|failure| failure.with_cause(incomplete.clone()))?;
     retirement.drop_keys(setup);
     if setup.has_problems {
         return Err(failed(msg!("The set-up is not complete.")));
     }
+    let fleet = trial::run(context).map_err(|failure| failure.with_cause(incomplete))?;
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()
     ));
+    if !fleet.is_cluster_ready() {
+        let see = OwnCommand::StatusOfFleet.as_see();
+        context.out(msg!("It is not ready yet. {}", see));
+    }
     print_drbd_conf(context, &facts, setup.program_here());
     Ok(Exit::Done)
 }
@@ -310,10 +316,7 @@ fn install(
             hosts
         ))
     })?;
-    match &config.qdevice {
-        Some(qdevice) => check_connection(setup, &qdevice.host),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// Logs in to the machine, and refuses one that would die with a member.
@@ -363,19 +366,6 @@ fn make_certificates(
         );
     }
     on_all_hosts(setup, ClusterStep::ImportCertificate(certificates)).map(drop)
-}
-
-/// The hosts have had the time to connect while Pacemaker started.
-fn check_connection(setup: &mut FleetSetup<'_>, qdevice: &HostName) -> CommandResult<()> {
-    let unconnected = inspect(setup)?.hosts_where(|facts| !facts.is_qdevice_connected);
-    if unconnected.is_empty() {
-        return Ok(());
-    }
-    Err(failed(msg!(
-        "{}: no connection to the qdevice {}, on TCP port 5403. Until there is one, a host resets itself if the other one dies or reboots.",
-        join(unconnected, ", "),
-        qdevice
-    )))
 }
 
 /// Pacemaker does not start without sbd while its configuration counts on a watchdog. So every host

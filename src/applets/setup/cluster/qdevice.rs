@@ -8,6 +8,7 @@ use crate::host::act::services::{
     delete, exists, file_error, make_folder, run, write, write_unit_file,
 };
 use crate::msg;
+use crate::pacemaker::units::{QDEVICE_DROP_IN, QDEVICE_TEXT};
 use crate::system::{Call, System};
 use std::net::IpAddr;
 use std::path::Path;
@@ -18,7 +19,6 @@ const FOLDER: &str = "/etc/corosync/qdevice/net";
 const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
 const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
 const INCOMING: &str = "/etc/corosync/qdevice/net/incoming.crt";
-const DROP_IN: &str = "/etc/systemd/system/pacemaker.service.d/xen-drbd-qdevice.conf";
 
 pub(super) fn has_certificate(system: &dyn System) -> bool {
     exists(system, CERTIFICATE)
@@ -73,19 +73,17 @@ pub(super) fn import_certificate(system: &dyn System, certificate: &[u8]) -> Res
 }
 
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
-    // A host that is alone has a quorum only while this runs.
-    let order = "[Unit]\nWants=corosync-qdevice.service\nAfter=corosync-qdevice.service\n";
-    write_unit_file(system, DROP_IN, order)?;
+    write_unit_file(system, QDEVICE_DROP_IN, QDEVICE_TEXT)?;
     run(system, "systemctl", &["enable", "corosync-qdevice"])
 }
 
 pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
-    if !exists(system, DROP_IN) {
+    if !exists(system, QDEVICE_DROP_IN) {
         return Ok(());
     }
     run(system, "systemctl", &["disable", "corosync-qdevice"])?;
     remove_database(system)?;
-    delete(system, DROP_IN)
+    delete(system, QDEVICE_DROP_IN)
 }
 
 fn remove_database(system: &dyn System) -> Result<(), Message> {

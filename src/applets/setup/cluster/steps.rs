@@ -12,6 +12,7 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::names::HostName;
 use crate::core::protocol::hex;
 use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
+use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cib, cluster_installation, cluster_status};
 use crate::host::store::{cluster_maintenance, power_tab};
@@ -118,7 +119,7 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         has_qdevice_program: exists(system, "/usr/sbin/corosync-qdevice"),
         has_certificate: qdevice::has_certificate(system),
         is_qdevice_connected: qdevice::has_certificate(system)
-            && cluster_installation::is_qdevice_connected(system),
+            && cluster_daemons::qdevice(system) == QdeviceDaemon::Connected,
         has_softdog: cluster_installation::has_softdog(system),
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
         is_in_maintenance: cluster_maintenance::read(system).is_some(),
@@ -139,7 +140,7 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         .conf
         .resources
         .iter()
-        .zip(cluster_status::fencing_in_force(system, &drbd))
+        .zip(cluster_status::fencing_in_force(system, &drbd, |_| false))
     {
         let would_wait = [&in_force, &configured.options.fencing].contains(&&Fencing::Stonith);
         if would_wait && drbd.conf.with_our_handler.contains(&configured.resource) {

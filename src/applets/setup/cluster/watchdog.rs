@@ -1,17 +1,14 @@
 //! Sets up sbd and its watchdog on this host, or takes them away.
 
-use crate::core::cluster::watchdog::{
-    MODULES_FILE, SBD_SETTINGS, START_DELAY_SECONDS, SbdSettings, XEN_DRIVER,
-};
+use crate::core::cluster::watchdog::{MODULES_FILE, SBD_SETTINGS, SbdSettings, XEN_DRIVER};
 use crate::core::message::Message;
 use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
     is_sbd_running, uses_sbd_without_disk, watchdog_device,
 };
 use crate::msg;
+use crate::pacemaker::units::{SBD_DROP_IN, sbd_text};
 use crate::system::System;
-
-const DROP_IN: &str = "/etc/systemd/system/sbd.service.d/xen-drbd.conf";
 
 /// Makes sure that there is a device, now and after a boot.
 pub(super) fn prepare_device(system: &dyn System) -> Result<(), Message> {
@@ -31,9 +28,7 @@ pub(super) fn prepare_device(system: &dyn System) -> Result<(), Message> {
 }
 
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
-    // The delay counts towards systemd's limit.
-    let limit = format!("[Service]\nTimeoutStartSec={}\n", 2 * START_DELAY_SECONDS);
-    write_unit_file(system, DROP_IN, &limit)?;
+    write_unit_file(system, SBD_DROP_IN, &sbd_text())?;
     run(system, "systemctl", &["enable", "sbd"])
 }
 
@@ -61,9 +56,9 @@ pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
         run(system, "systemctl", &["disable", "sbd"])?;
     }
     // Without the longer limit, an sbd that is enabled later would not start.
-    if read(system, DROP_IN)?.is_some() {
+    if read(system, SBD_DROP_IN)?.is_some() {
         write_settings(system, 0)?;
     }
-    delete(system, DROP_IN)?;
+    delete(system, SBD_DROP_IN)?;
     delete(system, MODULES_FILE)
 }

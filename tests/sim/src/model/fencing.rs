@@ -28,7 +28,8 @@ impl HandlerCall {
 
 impl Fleet {
     pub(crate) fn call_handler(&mut self, event: &str, host: &str, resource: &str, peer: &str) {
-        if self.has_handlers {
+        // The kernel runs it through `drbdadm`, which needs the files.
+        if self.has_handlers && self.has_readable_files(host) {
             self.handler_calls.push(HandlerCall {
                 event: event.to_string(),
                 host: host.to_string(),

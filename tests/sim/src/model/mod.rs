@@ -148,6 +148,8 @@ pub enum Quirk {
     NoCard(String),
     /// On this host, no file below this folder can be written.
     DiskFull(String, String),
+    /// The firewall of this host blocks this port of Corosync.
+    ClosedPort(String, u16),
     /// This percentage of ssh connections fails, half of them before login, half after the command
     /// has ended.
     Drops(u64),

@@ -221,11 +221,11 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Brings the model in line with a host's files. The error is that of `drbdadm`.
-    pub fn read_resource_files(&mut self, host: &str) -> Result<(), String> {
-        if !self.has_storage {
-            return Ok(());
-        }
+    pub(crate) fn has_readable_files(&self, host: &str) -> bool {
+        !self.has_storage || self.parse_resource_files(host).is_ok()
+    }
+
+    fn parse_resource_files(&self, host: &str) -> Result<BTreeMap<String, ResourceFile>, String> {
         let files = &self.host(host).files;
         let mut found = BTreeMap::new();
         for name in files.list(FOLDER).unwrap_or_default() {
@@ -234,6 +234,15 @@ impl Fleet {
                 found.extend(parse(&path, &text).ok_or(format!("{path}: Parse error\n"))?);
             }
         }
+        Ok(found)
+    }
+
+    /// Brings the model in line with a host's files. The error is that of `drbdadm`.
+    pub fn read_resource_files(&mut self, host: &str) -> Result<(), String> {
+        if !self.has_storage {
+            return Ok(());
+        }
+        let mut found = self.parse_resource_files(host)?;
         found.retain(|_, file| file.hosts.contains_key(host));
         for (name, file) in &found {
             if let Some(stranger) = file.hosts.keys().find(|it| !self.hosts.contains_key(*it)) {

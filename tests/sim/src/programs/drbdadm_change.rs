@@ -156,16 +156,12 @@ fn action(
             f.attach_backing_disk(host, name);
             Printed::ok("")
         }
-        "suspend-io" | "resume-io" => {
+        "suspend-io" => {
             let replica = f.replica_mut(host, name).expect("just seen");
-            replica.suspended_by_user = command == "suspend-io";
-            if command == "resume-io" {
-                for peer in peers_of(f, host, target) {
-                    f.resume(host, name, &peer);
-                }
-            }
+            replica.suspended_by_user = true;
             Printed::ok("")
         }
+        "resume-io" => resume_io(f, host, name),
         "invalidate" => {
             if let Some(peer) = f
                 .replica(host, name)
@@ -605,4 +601,13 @@ pub fn set_role(f: &mut Fleet, host: &str, command: &str, name: &str) -> Printed
         .map(|l| format!("{l}\n"))
         .collect();
     printed
+}
+
+pub(super) fn resume_io(f: &mut Fleet, host: &str, name: &str) -> Printed {
+    let replica = f.replica_mut(host, name).expect("it is up");
+    replica.suspended_by_user = false;
+    for peer in Vec::from_iter(replica.peers.keys().cloned()) {
+        f.resume(host, name, &peer);
+    }
+    Printed::ok("")
 }

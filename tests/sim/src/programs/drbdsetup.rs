@@ -3,7 +3,7 @@
 use crate::model::{Fleet, Replica, Resource};
 use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Target, generations};
-use crate::programs::drbdadm_change::{may_be_outdated, net_error, outdate, set_role};
+use crate::programs::drbdadm_change::{may_be_outdated, net_error, outdate, resume_io, set_role};
 use crate::programs::{Ctx, Printed, drbd_text};
 use serde_json::Value;
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing, Protocol};
@@ -50,6 +50,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             .with(|f| meta_data(f, ctx.host, command, operands))
             .unwrap_or_else(|| Printed::fail(10, "No such peer device\n")),
         "resize" => on_minor(ctx, operands, drbd_size::resize),
+        "resume-io" => on_minor(ctx, operands, resume_io),
         "check-resize" => on_minor(ctx, operands, drbd_size::note_size),
         "new-current-uuid" if options == ["--clear-bitmap"] => {
             on_minor(ctx, operands, drbd_size::skip_first_sync)
@@ -183,6 +184,7 @@ fn run83(ctx: &Ctx<'_>, words: &[&str]) -> Printed {
                 .filter(|r| r.on.get(ctx.host).is_some_and(|r| r.up));
             Printed::ok(resource.map_or_else(String::new, |r| show83(f, ctx.host, r)))
         }),
+        [minor, "resume-io"] => on_minor(ctx, &[minor], resume_io),
         [minor, command] => on_one(ctx, DrbdVersion::V83, command, &[minor]),
         _ => Printed {
             code: 20,

@@ -3,6 +3,7 @@
 //! Their output is that of the real programs of the host's versions (recordings in
 //! `tests/recorded/lab`).
 
+mod corosync;
 mod drbd_gi;
 pub(crate) mod drbd_size;
 pub mod drbd_text;
@@ -148,6 +149,7 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
         "dd" => Some(drbdadm_disk::dd(ctx, &args)),
         "drbdsetup" => Some(drbdsetup::run(ctx, &args)),
         agent @ ("fence_ipmilan" | "fence_apc_snmp") => Some(fence_agents::run(ctx, agent, &args)),
+        "corosync-quorumtool" | "corosync-cfgtool" => corosync::run(ctx, name),
         "ssh" => Some(ssh::run(ctx, &args)),
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {
             Some(ssh::as_process(ctx, ctx.host, argv, None))

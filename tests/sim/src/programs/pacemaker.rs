@@ -3,7 +3,7 @@
 //! A test either writes what `crm_mon` prints on a host, or sets the state of each node with
 //! [`set_state`]. Without either, Pacemaker is not installed.
 
-use crate::programs::{Ctx, Printed};
+use crate::programs::{Ctx, Printed, corosync};
 use crate::{Lab, Ran};
 use std::collections::BTreeMap;
 
@@ -11,15 +11,17 @@ const VIEW: &str = "/var/lib/pacemaker/crm_mon.xml";
 const ATTRIBUTES: &str = "/var/lib/pacemaker/nodes.xml";
 /// One line `HOST STATE` for each node, the same on all hosts.
 const STATES: &str = "/var/lib/pacemaker/states";
+/// When the fencer has crashed. Its successor gets the history 30 seconds later.
+const FENCER_CRASH: &str = "/run/pacemaker-fenced.crashed";
 const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
-const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
+pub(super) const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
 pub(super) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 /// `lost` is not fenced yet, `unfenceable` has a fence that failed, `left` has stopped Pacemaker,
 /// and `rejoined` is online with a fence still in the history. `unseen` has not been up since the
 /// others have started, which leaves a pair without a quorum.
-/// `early` is back before its fence has ended.
-const NODE_STATES: [&str; 8] = [
+/// `early` is back before its fence has ended, and `drilled` is online while a typed one is under way.
+const NODE_STATES: [&str; 9] = [
     "online",
     "lost",
     "unfenceable",
@@ -28,6 +30,7 @@ const NODE_STATES: [&str; 8] = [
     "rejoined",
     "unseen",
     "early",
+    "drilled",
 ];
 
 /// Installs the packages on all hosts, and a power table with their BMCs.
@@ -62,7 +65,18 @@ pub fn set_state(lab: &Lab, node: &str, state: &str) -> Result<(), String> {
     let mut all = states(lab);
     all.insert(node.to_string(), state.to_string());
     save_states(lab, &all);
+    if is_online(state) && hosts(lab).iter().any(|host| host == node) {
+        corosync::start_daemons(lab, node);
+    }
     Ok(())
+}
+
+pub(super) fn state_of(lab: &Lab, node: &str) -> Option<String> {
+    states(lab).remove(node)
+}
+
+fn is_online(state: &str) -> bool {
+    matches!(state, "online" | "rejoined" | "early" | "drilled")
 }
 
 /// Runs the fence agent on a host, and records its result as Pacemaker does.
@@ -75,6 +89,8 @@ pub fn fence(lab: &Lab, target: &str, host: &str) -> Ran {
             *state = "fenced".to_string();
         } else if state == "lost" {
             *state = "unfenceable".to_string();
+        } else if state == "drilled" {
+            *state = "online".to_string();
         }
     }
     save_states(lab, &all);
@@ -86,7 +102,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     if !is_installed(lab, host) {
         return None;
     }
-    let state_of = |node: &str| states(lab).remove(node);
+    let state_of = |node: &str| state_of(lab, node);
     let attributes = lab.file(host, ATTRIBUTES).unwrap_or_default();
     let without = |part: &str| -> String {
         let lines = attributes.lines().filter(|line| !line.contains(part));
@@ -109,7 +125,11 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             lab.put(host, "/sys/class/watchdog/watchdog0/identity", "xen_wdt\n");
         }
         ("mkdir", [.., folder]) => lab.put(host, &format!("{folder}/.keep"), ""),
-        ("systemctl" | "pkill" | "modprobe" | "ln", _) => {}
+        ("systemctl", _) => corosync::systemctl(lab, host, args),
+        ("pkill", ["-9", "pacemaker-fence"]) => {
+            lab.put(host, FENCER_CRASH, &lab.with(|f| f.clock).to_string());
+        }
+        ("pkill" | "modprobe" | "ln", _) => {}
         _ if is_stopped => return Some(Printed::fail(102, "Connection to the cluster failed\n")),
         ("crm_mon", _) => {
             return Some(Printed::ok(
@@ -119,8 +139,11 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("cibadmin", ["--query", ..]) => {
             return Some(Printed::ok(format!("<nodes>\n{attributes}</nodes>\n")));
         }
-        ("cibadmin", ["--delete", .., pair]) => write_everywhere(lab, ATTRIBUTES, &without(pair)),
-        ("cibadmin", ["--modify", .., xml]) => write_everywhere(lab, CIB, xml),
+        ("cibadmin", ["--delete", .., pair]) => save_attributes(lab, &without(pair)),
+        ("cibadmin", ["--modify", .., xml]) => {
+            write_everywhere(lab, CIB, xml);
+            save_attributes(lab, &attributes);
+        }
         ("crm_attribute", ["--node", node, "--name", name, change @ ..]) => {
             let id = format!("id=\"{node}-{name}\"");
             let mut changed = without(&id);
@@ -129,7 +152,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
                     "<node uname=\"{node}\"><nvpair {id} name=\"{name}\" value=\"{value}\"/></node>\n"
                 );
             }
-            write_everywhere(lab, ATTRIBUTES, &changed);
+            save_attributes(lab, &changed);
         }
         ("crm_node", ["--force", "--remove", node]) => {
             let mut all = states(lab);
@@ -143,6 +166,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
                 "xen-drbd-power\n1 fence device found\n"
             }));
         }
+        ("stonith_admin", ["--fence", node]) => set_state(lab, node, "drilled").ok()?,
         ("stonith_admin", ["--confirm", node]) => set_state(lab, node, "fenced").ok()?,
         ("stonith_admin", ["--history", node, "--cleanup", ..]) => match state_of(node)?.as_str() {
             "fenced" => set_state(lab, node, "left").ok()?,
@@ -170,7 +194,7 @@ fn view(lab: &Lab, host: &str) -> String {
         } else {
             state
         };
-        let is_online = matches!(state.as_str(), "online" | "rejoined" | "early");
+        let is_online = is_online(state);
         let is_unclean = matches!(state.as_str(), "lost" | "unfenceable");
         votes += usize::from(is_online);
         nodes += &format!(
@@ -184,10 +208,20 @@ fn view(lab: &Lab, host: &str) -> String {
         let status = match state.as_str() {
             "fenced" | "rejoined" => "success",
             "unfenceable" => "failed",
-            "early" => "pending",
+            "early" | "drilled" => "pending",
             _ => continue,
         };
-        history += &format!(r#"<fence_event action="off" target="{node}" status="{status}"/>"#);
+        let client = match state.as_str() {
+            "drilled" => "stonith_admin.900",
+            _ => "pacemaker-controld.800",
+        };
+        history += &format!(
+            r#"<fence_event action="off" target="{node}" client="{client}" status="{status}"/>"#
+        );
+    }
+    let crashed_at = lab.file(host, FENCER_CRASH).and_then(|it| it.parse().ok());
+    if crashed_at.is_some_and(|at: u64| lab.with(|f| f.clock) < at + 30_000) {
+        history.clear();
     }
     let have_met = states.values().all(|state| state != "unseen");
     let has_quorum = (states.len() == 2 && have_met) || votes * 2 > states.len();
@@ -211,6 +245,19 @@ fn is_installed(lab: &Lab, host: &str) -> bool {
 fn write_everywhere(lab: &Lab, path: &str, text: &str) {
     for host in hosts(lab).iter().filter(|host| is_installed(lab, host)) {
         lab.put(host, path, text);
+    }
+}
+
+/// Pacemaker's file has them too.
+fn save_attributes(lab: &Lab, attributes: &str) {
+    write_everywhere(lab, ATTRIBUTES, attributes);
+    for host in hosts(lab) {
+        let cib = lab.file(&host, CIB).unwrap_or_default();
+        if let Some(rest) = cib.strip_suffix("</configuration>") {
+            let (rest, _) = rest.split_once("<nodes>").unwrap_or((rest, ""));
+            let text = format!("{rest}<nodes>{attributes}</nodes></configuration>");
+            lab.put(&host, CIB, &text);
+        }
     }
 }
 

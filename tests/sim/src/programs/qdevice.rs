@@ -1,6 +1,7 @@
 //! The tools of corosync-qdevice and corosync-qnetd. A certificate is a line that names its signer.
 
 use crate::Lab;
+use crate::programs::corosync::QDEVICE_STOPPED;
 use crate::programs::pacemaker::COROSYNC_CONF;
 use crate::programs::{Ctx, Printed};
 
@@ -18,6 +19,10 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("corosync-qdevice-net-certutil", ["-i", "-c", _]) => {}
         ("corosync-qdevice-net-certutil", ["-r", "-n", cluster]) => lab.put(host, REQUEST, cluster),
         ("certutil", ["-A", .., "-i", file]) => lab.put(host, CERTIFICATE, &lab.file(host, file)?),
+        ("corosync-qdevice-tool", _) if lab.file(host, QDEVICE_STOPPED).is_some() => {
+            let why = "Can't connect to QDevice socket (is QDevice running?)\n";
+            return Some(Printed::fail(3, why));
+        }
         ("corosync-qdevice-tool", ["-s"]) => {
             let state = match is_connected(lab, host) {
                 Some(true) => "Connected",
@@ -54,7 +59,10 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     Some(Printed::ok(""))
 }
 
-fn is_connected(lab: &Lab, host: &str) -> Option<bool> {
+pub(super) fn is_connected(lab: &Lab, host: &str) -> Option<bool> {
+    if lab.file(host, QDEVICE_STOPPED).is_some() {
+        return None;
+    }
     let conf = lab.file(host, COROSYNC_CONF)?;
     let value_of = |key: &str| conf.lines().find_map(|line| line.trim().strip_prefix(key));
     let address = value_of("host: ")?;

@@ -30,6 +30,9 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["zombie", guest] => Quirk::Zombie(s(guest)),
         ["slow-freeing", guest, time] => Quirk::SlowFreeing(s(guest), millis(time)?),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
+        ["closed-port", host, port] => {
+            Quirk::ClosedPort(s(host), port.parse().map_err(|_| "not a number")?)
+        }
         ["no-events", host] => Quirk::NoEvents(s(host)),
         ["no-link", host] => Quirk::NoLink(s(host)),
         ["no-card", host] => Quirk::NoCard(s(host)),

@@ -1,0 +1,38 @@
+//! The last step of the set-up: asks the new cluster what `status` will ask it.
+
+use crate::core::advice::Note;
+use crate::core::diagnostic::{Diagnostic, Severity};
+use crate::core::exit::{CommandResult, failed};
+use crate::core::fleet::Fleet;
+use crate::core::message::{Message, ToMessage};
+use crate::fleet;
+use crate::host::context::Context;
+use crate::system::SleepEnd;
+use std::time::Duration;
+
+/// A link counts as up only after several pings.
+const TIME_TO_CONNECT: Duration = Duration::from_secs(30);
+
+/// Fails if a link, a vote or a watchdog is missing. Returns the answers of the hosts.
+pub(super) fn run(context: Context<'_>) -> CommandResult<Fleet> {
+    let until = context.system.clock() + TIME_TO_CONNECT;
+    loop {
+        let fleet = fleet::ask_all(context, &[])?;
+        let problems = fleet.daemon_problems();
+        if problems.is_empty() {
+            return Ok(fleet);
+        }
+        if context.system.clock() < until
+            && context.sleep(Duration::from_secs(5)) != SleepEnd::Interrupted
+        {
+            continue;
+        }
+        let (us, mut paragraphs) = (&fleet.here.host, Vec::new());
+        for (subject, note) in problems {
+            let advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(us)));
+            let headline = Diagnostic::new(subject, Severity::Warning, note).headline();
+            paragraphs.push(Note::new(headline, advice).to_message());
+        }
+        return Err(failed(Message::join(paragraphs, "\n")));
+    }
+}

@@ -1,0 +1,62 @@
+//! Asks the daemons of our cluster on this host: Corosync, corosync-qdevice and sbd.
+
+use super::cluster_installation::{SBD_PID, text_of, watchdog_device};
+use super::cluster_status::{TOOL_LIMIT, run_tool};
+use crate::core::cluster::config::ClusterConfig;
+use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER};
+use crate::host::store::write_probe;
+use crate::system::{Call, System};
+use std::path::Path;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QdeviceDaemon {
+    /// Or it does not answer.
+    Stopped,
+    Unconnected,
+    Connected,
+}
+
+pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Daemons {
+    Daemons {
+        corosync: corosync(system, config),
+        has_armed_watchdog: config.has_watchdog && has_armed_watchdog(system),
+        state_folder_fault: write_probe::why_unwritable(system, STATE_FOLDER),
+    }
+}
+
+pub(crate) fn corosync(system: &dyn System, config: &ClusterConfig) -> Option<CorosyncView> {
+    // Their exit codes also tell of a missing quorum or link, so only the output counts.
+    let status_by = |program| {
+        let call = Call::new(program, ["-s"]).with_time_limit(TOOL_LIMIT);
+        system.run(&call).ok().map(|output| output.stdout)
+    };
+    let quorum = status_by("corosync-quorumtool")?;
+    CorosyncView::parse(config, &quorum, &status_by("corosync-cfgtool")?)
+}
+
+pub(crate) fn qdevice(system: &dyn System) -> QdeviceDaemon {
+    let is_connected = |line: &str| line.split_whitespace().eq(["State:", "Connected"]);
+    match run_tool(system, "corosync-qdevice-tool", &["-s"]) {
+        Ok(shown) if shown.lines().any(is_connected) => QdeviceDaemon::Connected,
+        Ok(_) => QdeviceDaemon::Unconnected,
+        Err(_) => QdeviceDaemon::Stopped,
+    }
+}
+
+/// Opening the device arms it. sysfs would not tell for all drivers, such as IPMI's.
+fn has_armed_watchdog(system: &dyn System) -> bool {
+    let Ok(pid) = text_of(system, SBD_PID).trim().parse::<u32>() else {
+        return false;
+    };
+    let Ok(device) = system.resolve(Path::new(&watchdog_device(system).path)) else {
+        return false;
+    };
+    let folder = Path::new("/proc").join(pid.to_string()).join("fd");
+    let open_files = system.list(&folder).unwrap_or_default();
+    let is_device = |name| {
+        system
+            .resolve(&folder.join(name))
+            .is_ok_and(|it| it == device)
+    };
+    open_files.iter().any(is_device)
+}
