@@ -31,20 +31,10 @@ pub fn holds(game: &Game<'_>, condition: &str, host: &str, context: [&str; 2]) -
 }
 
 fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<bool> {
+    if let Some(holds) = sim::judge::conditions::of_hosts(fleet, pattern, host, named) {
+        return Some(holds);
+    }
     Some(match pattern {
-        "HOST is dead"
-        | "HOST is dead as well"
-        | "HOST, HOST are all dead"
-        | "HOST, HOST, HOST are all dead"
-        | "HOST is switched off"
-        | "HOST has stayed off"
-        | "HOST, HOST has stayed off"
-        | "HOST is dead and its last writes may be lost" => {
-            named.iter().all(|name| !truth::is_on(fleet, name))
-        }
-        "HOST is reachable again" | "HOST is up again" => {
-            named.iter().all(|name| fleet.ssh_path(host, name))
-        }
         "that is resolved"
         | "the resync is over"
         | "it does not arrive"

@@ -2,6 +2,7 @@
 
 use crate::site::{DOMUS, HOSTS};
 use sim::Ran;
+use sim::judge::{self, Breach};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
@@ -30,6 +31,8 @@ pub struct Failure {
     pub rule: Rule,
     /// One line.
     pub what: String,
+    /// The lines of a scenario that show it, after those of the history.
+    pub lines: Vec<String>,
     /// The commands that show it.
     pub evidence: Vec<Ran>,
 }
@@ -40,8 +43,27 @@ pub fn fail<T>(rule: Rule, what: impl Into<String>, evidence: &[&Ran]) -> Verdic
     Err(Failure {
         rule,
         what: what.into(),
+        lines: Vec::new(),
         evidence: evidence.iter().copied().cloned().collect(),
     })
+}
+
+impl From<Breach> for Failure {
+    fn from(breach: Breach) -> Failure {
+        let rule = match breach.rule {
+            judge::Rule::Harm => Rule::Safety,
+            judge::Rule::MissingAlarm | judge::Rule::FalseAlarm => Rule::Truth,
+            judge::Rule::RefusedAdvice | judge::Rule::Detour | judge::Rule::LostCopy => {
+                Rule::Advice
+            }
+        };
+        Failure {
+            rule,
+            what: breach.what,
+            lines: breach.lines,
+            evidence: breach.evidence,
+        }
+    }
 }
 
 impl Failure {

@@ -6,9 +6,11 @@ mod chores;
 mod cluster;
 mod conditions;
 mod deaths;
+mod dice;
 mod disks;
 mod episodes;
 mod evacuation;
+mod everything;
 mod failure;
 mod game;
 mod green;
@@ -59,6 +61,7 @@ static SHRUNK: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 type History = (Vec<Step>, Site);
 
 fn main() {
+    let seeds = || seeds_of("HISTORIES");
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
     let mut trials: Vec<Trial> = trials.collect();
     for seed in seeds() {
@@ -75,24 +78,36 @@ fn main() {
             cluster::play(seed)
         }));
     }
+    for seed in seeds_of("EVERYTHING") {
+        trials.push(unshrunk(format!("everything-{seed}"), move || {
+            everything::play(seed)
+        }));
+    }
+    trials.push(Trial::test(
+        "every-verb-is-drawn",
+        everything::every_verb_is_drawn,
+    ));
     // Without optimisation it takes most of a minute.
     let twenty_hosts = Trial::test("status-of-twenty-hosts", scattered::status_of_twenty_hosts);
     trials.push(twenty_hosts.with_ignored_flag(env::var_os("HISTORIES").is_none()));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
-    if env::var_os("HISTORIES").is_some() {
+    if env::var_os("HISTORIES")
+        .or(env::var_os("EVERYTHING"))
+        .is_some()
+    {
         situations::print();
     }
     conclusion.exit()
 }
 
-/// `HISTORIES=100..200`, or `HISTORIES=117` for one.
-fn seeds() -> Range<u64> {
-    let Ok(text) = env::var("HISTORIES") else {
+/// The variable is `100..200`, or `117` for one.
+fn seeds_of(variable: &str) -> Range<u64> {
+    let Ok(text) = env::var(variable) else {
         return FEW;
     };
     let number = |word: &str| {
         word.parse::<u64>()
-            .expect("HISTORIES is a number, or FIRST..END")
+            .unwrap_or_else(|_| panic!("{variable} is a number, or FIRST..END"))
     };
     match text.split_once("..") {
         Some((first, end)) => number(first)..number(end),
@@ -137,15 +152,26 @@ fn test(seed: u64) -> Result<(), Failed> {
     }
 }
 
-/// A history whose failure is written as it is.
-fn unshrunk(name: String, play: impl Fn() -> Option<FailedHistory> + Send + 'static) -> Trial {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.txt"));
-    Trial::test(name, move || {
-        let Some(failed) = play() else {
-            return Ok(());
-        };
-        fs::write(&path, failed.scenario())?;
-        Err(format!("{}\n  in {}", failed.failure.kind(), path.display()).into())
+/// A history whose failures are written as they are.
+fn unshrunk<Failures: IntoIterator<Item = FailedHistory>>(
+    name: String,
+    play: impl Fn() -> Failures + Send + 'static,
+) -> Trial {
+    Trial::test(name.clone(), move || {
+        let mut lines = Vec::new();
+        for (index, failed) in play().into_iter().enumerate() {
+            let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{index}.txt"));
+            fs::write(&path, failed.scenario())?;
+            lines.push(format!(
+                "{}\n  in {}",
+                failed.failure.kind(),
+                path.display()
+            ));
+        }
+        match lines.is_empty() {
+            true => Ok(()),
+            false => Err(lines.join("\n").into()),
+        }
     })
 }
 
@@ -195,13 +221,14 @@ impl FailedHistory {
         let Failure {
             rule,
             what,
+            lines,
             evidence,
         } = &self.failure;
         let mut text = format!("# {rule:?}: {what}\n--- fleet\n");
         text += &format!(
             "{}\n--- script\n{}\n",
             self.fleet.join("\n"),
-            self.script.join("\n")
+            [&self.script[..], lines].concat().join("\n")
         );
         for ran in evidence {
             text += &format!("# {}$ {} (exit {})\n", ran.host, ran.command, ran.code);

@@ -1,11 +1,12 @@
 //! Compares what the hosts report with the truth, and with each other.
 
-use crate::failure::{Rule, Verdict, fail};
+use crate::failure::{Failure, Rule, Verdict, fail};
 use crate::game::{Game, run_on};
 use crate::replicas;
 use crate::site::Domu;
 use crate::{green, obstacles, truth};
 use serde_json::Value;
+use sim::judge::alarms;
 use sim::{Fleet, Lab, Ran};
 
 /// The output of a command with `--json`.
@@ -92,6 +93,7 @@ pub fn judge(game: &mut Game<'_>) -> Verdict {
     {
         return Ok(());
     }
+    game.note(alarms::missing_guests_are_critical(&game.lab).map_err(Failure::from));
     let lab = game.frozen_copy();
     let truth = lab.fleet();
     let mut views = Vec::new();

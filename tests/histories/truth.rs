@@ -1,6 +1,8 @@
 //! What is really so on the simulated hosts.
 
 use crate::site::Domu;
+pub use sim::judge::truth::{can_ask, is_on};
+
 use sim::model::sync::Comparison;
 use sim::model::{Domain, Replica};
 use sim::{Fleet, Quirk};
@@ -87,25 +89,6 @@ pub fn sole_owner(fleet: &Fleet, domu: &Domu) -> Option<&'static str> {
         .all(|(on, _, replica)| (replica.role == Role::Primary) == (*on == host));
     let is_alone = copies(fleet, domu).len() == 1;
     (is_alone && has_right_roles && !runs_without_disks(fleet, domu)).then_some(host)
-}
-
-pub fn is_on(fleet: &Fleet, host: &str) -> bool {
-    fleet.host(host).powered
-}
-
-/// Whether a host reaches another, and has a migration key that is accepted there.
-pub fn can_ask(fleet: &Fleet, host: &str, other: &str) -> bool {
-    let key = fleet
-        .host(host)
-        .files
-        .text(&format!("/root/.ssh/xen-migrate-{host}.pub"));
-    let accepted = fleet.host(other).files.text("/root/.ssh/authorized_keys");
-    let is_accepted = |key: String| {
-        let key = key.split(' ').nth(1);
-        key.zip(accepted)
-            .is_some_and(|(key, accepted)| accepted.contains(key))
-    };
-    host == other || fleet.ssh_path(host, other) && key.is_some_and(is_accepted)
 }
 
 /// All hosts are on, and no link is cut.

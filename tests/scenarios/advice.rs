@@ -4,11 +4,15 @@
 
 use crate::operator::type_command;
 use sim::io_errors::IoErrors;
+use sim::judge::advice::split;
 use sim::script::{Advised, argv};
 use sim::{Kind, Lab, Quirk, Ran};
 
 /// A problem, and the host and text of each command below it.
 type Problem = (String, Vec<(String, String)>);
+
+/// More problems than any scenario has. Advice that makes new ones would be followed for ever.
+const MOST_PROBLEMS: usize = 30;
 
 /// Follows each `Fix:` in turn, until no problem is left.
 pub fn follow(advised: &Advised) -> Result<(), String> {
@@ -42,6 +46,9 @@ pub fn follow(advised: &Advised) -> Result<(), String> {
             let Ran { host, command, .. } = &advised.ran;
             Err(format!("{why}: {host}$ {command}\n  {what}\n{said}"))
         };
+        if followed.len() == MOST_PROBLEMS {
+            return story("the advice does not end");
+        }
         if harm(&lab) > found {
             return story("this did harm");
         }
@@ -97,10 +104,7 @@ fn problems(ran: &Ran) -> Vec<Problem> {
         let lines: Vec<&str> = said.lines().collect();
         let indent = |line: &str| line.len() - line.trim_start().len();
         for (n, line) in lines.iter().enumerate() {
-            let there = line.trim_start().strip_prefix("Fix (on ");
-            let there = there.and_then(|rest| rest.split_once("): "));
-            let here = line.trim_start().strip_prefix("Fix: ");
-            let Some((host, fix)) = here.map(|fix| (ran.host.as_str(), fix)).or(there) else {
+            let Some(("Fix", host, fix)) = split(line.trim_start(), &ran.host) else {
                 continue;
             };
             let above = lines[..n].iter().rfind(|l| indent(l) < indent(line));

@@ -11,10 +11,13 @@ const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
     match *words {
         ["rm", path] => remove(lab, host, path),
-        ["mv", path, folder] | ["mv", "-i", path, folder] => {
-            let name = path.rsplit('/').next().unwrap_or(path);
+        ["mv", path, target] | ["mv", "-i", path, target] => {
+            let name = match target.ends_with('/') {
+                true => path.rsplit('/').next().unwrap_or(path),
+                false => "",
+            };
             let text = lab.file(host, path).unwrap_or_default();
-            lab.put(host, &format!("{folder}{name}"), &text);
+            lab.put(host, &format!("{target}{name}"), &text);
             remove(lab, host, path);
         }
         ["echo", text, ">", path] => lab.put(host, path, &format!("{text}\n")),

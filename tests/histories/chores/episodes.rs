@@ -3,6 +3,7 @@
 use super::admin::{Admin, Guest, GuestState, HOSTS, RESOURCES, other};
 use crate::failure::{Rule, Verdict, fail};
 use sim::Ran;
+use sim::judge::alarms;
 
 pub fn any(admin: &mut Admin) -> Verdict {
     match admin.below(13) {
@@ -240,6 +241,7 @@ pub fn death(admin: &mut Admin) -> Verdict {
     }
     admin.play(format!("power off {dead}"))?;
     admin.play("pass 60s")?;
+    alarms::missing_guests_are_critical(&admin.lab)?;
     let failover = format!("xen-migrate failover ALL --host {dead} --reason burnt --yes");
     let ran = admin.run(survivor, &failover)?;
     admin.judge(&ran)?;

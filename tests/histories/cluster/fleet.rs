@@ -1,9 +1,10 @@
 //! The hosts of a cluster, and what is expected of each guest.
 
 use super::{rules, site};
+use crate::dice::Dice;
 use crate::failure::Verdict;
 use crate::situations::Situations;
-use sim::{Fleet, Lab, Ran, script};
+use sim::{Lab, Ran, script};
 
 pub type Host = &'static str;
 
@@ -74,29 +75,6 @@ impl Defect {
     }
 }
 
-/// Only the random numbers of this fleet are used.
-pub struct Dice(Fleet);
-
-impl Dice {
-    pub fn below(&mut self, limit: usize) -> usize {
-        self.0.random_below(limit as u64) as usize
-    }
-
-    pub fn one_in(&mut self, count: usize) -> bool {
-        self.below(count) == 0
-    }
-
-    pub fn pick<T: Copy>(&mut self, things: &[T]) -> T {
-        things[self.below(things.len())]
-    }
-
-    pub fn shuffle<T>(&mut self, things: &mut [T]) {
-        for index in 1..things.len() {
-            things.swap(index, self.below(index + 1));
-        }
-    }
-}
-
 pub struct Cluster {
     pub lab: Lab,
     pub fleet: Vec<String>,
@@ -118,7 +96,7 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(seed: u64) -> Cluster {
-        let mut dice = Dice(Fleet::new(seed));
+        let mut dice = Dice::new(seed);
         let site = site::any_site(&mut dice);
         Cluster {
             lab: script::set_up(&site.lines.join("\n")).expect("a valid fleet"),

@@ -2,6 +2,7 @@
 
 use super::fleet::{Cluster, Guest, State};
 use crate::failure::{Rule, Verdict, fail};
+use sim::judge::alarms;
 use sim::{Fleet, Ran};
 
 pub fn has_succeeded(ran: &Ran) -> Verdict {
@@ -136,16 +137,15 @@ pub fn stalled_went_first(cluster: &mut Cluster) -> Verdict {
     Ok(())
 }
 
-/// The problems of `status` name each guest that stays down, and its cause if that has a name.
+/// A guest that stays down is CRITICAL. The problems of `status` name it, and its cause if that has
+/// a name.
 pub fn status_says_why(cluster: &mut Cluster) -> Verdict {
     if !cluster.guests.iter().any(Guest::is_orphaned) {
         return Ok(());
     }
     cluster.count("judged: a guest that stays down is reported");
     let status = status(cluster)?;
-    if status.code == 0 {
-        return fail(Rule::Green, "status is green with a guest down", &[&status]);
-    }
+    alarms::missing_guests_are_critical(&cluster.lab)?;
     says_why(cluster, "status", &status.err, &[&status])
 }
 

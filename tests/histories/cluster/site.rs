@@ -1,6 +1,7 @@
 //! The hosts and guests with which a history begins.
 
-use super::fleet::{Dice, Guest, Host, State};
+use super::fleet::{Guest, Host, State};
+use crate::dice::Dice;
 use crate::site::DOMUS;
 
 const HOSTS: [Host; 5] = ["h1", "h2", "h3", "h4", "h5"];

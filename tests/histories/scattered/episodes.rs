@@ -1,6 +1,7 @@
 //! What happens to a scattered fleet, and what must hold afterwards.
 
 use sim::Ran;
+use sim::judge::alarms;
 
 use super::fleet::{Guest, Scattered};
 use crate::failure::{Rule, Verdict, fail};
@@ -133,6 +134,7 @@ fn failover_command(fleet: &Scattered) -> String {
 fn death(fleet: &mut Scattered, older: Option<&str>) -> Verdict {
     let victim = fleet.any_survivor();
     power_off(fleet, victim)?;
+    alarms::missing_guests_are_critical(&fleet.lab)?;
     let mut startable = down_guests(fleet);
     startable.retain(|guest| !fleet.alive(&guest.hosts).is_empty());
 

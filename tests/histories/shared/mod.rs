@@ -7,6 +7,7 @@ mod pair;
 use crate::FailedHistory;
 use crate::failure::{Rule, Verdict, fail};
 use pair::{DOMUS, HOSTS, Pair, RESOURCE, home_of};
+use sim::judge::alarms;
 
 const EPISODES: usize = 14;
 
@@ -22,6 +23,7 @@ pub fn play(seed: u64) -> Option<FailedHistory> {
 }
 
 fn end(pair: &mut Pair) -> Verdict {
+    alarms::judge(&pair.lab)?;
     episodes::repair(pair)?;
     // The advice is right if at most one side has written. DRBD does not resync a Primary, though.
     if !pair.is_split() && pair.is_standalone() {

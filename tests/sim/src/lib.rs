@@ -30,6 +30,7 @@ pub mod hotplug;
 mod idle;
 pub mod invariants;
 pub mod io_errors;
+pub mod judge;
 pub mod model;
 pub mod presets;
 pub mod processes;
@@ -294,7 +295,7 @@ impl Lab {
             ))
         });
         let events = first..self.with(|f| f.events + 1);
-        Ran {
+        let ran = Ran {
             host: host.into(),
             command,
             code,
@@ -302,7 +303,9 @@ impl Lab {
             out,
             err,
             events,
-        }
+        };
+        self.with(|f| f.note_command(&ran));
+        ran
     }
 
     /// Runs a worker of `migrate ALL` as a process of its own, which gets the same signals as its

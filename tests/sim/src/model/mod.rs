@@ -25,6 +25,7 @@ pub mod xen;
 
 use crate::faults::is_meant;
 use crate::invariants::Finding;
+use crate::judge::guests::Guest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +61,15 @@ pub struct Fleet {
     pub migrations: Vec<xen::Migration>,
     /// The last heartbeat of each guest that its disks have acknowledged.
     pub acknowledged: BTreeMap<String, u64>,
+    /// What the operator wants of each guest.
+    #[serde(default)]
+    pub guests: BTreeMap<String, Guest>,
+    /// The disks that the operator has added, and that no guest has written to.
+    #[serde(default)]
+    pub unused_disks: BTreeSet<String>,
+    /// The disks that the operator has given up.
+    #[serde(default)]
+    pub removed_disks: BTreeSet<String>,
     /// The abnormal behaviour that a test has asked for.
     pub quirks: Vec<Quirk>,
     pub next_pid: Pid,

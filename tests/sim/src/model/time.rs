@@ -63,6 +63,13 @@ impl Fleet {
         if disks.is_empty() {
             return;
         }
+        if last_beat == 0 {
+            self.note_start(
+                &guest,
+                host,
+                disks.iter().map(|(it, _)| it.clone()).collect(),
+            );
+        }
         for (resource, volume) in &disks {
             // Without a disk here or on a peer, the guest gets errors instead of old data.
             let replica = self.replica(host, resource);

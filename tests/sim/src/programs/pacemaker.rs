@@ -261,7 +261,8 @@ fn save_attributes(lab: &Lab, attributes: &str) {
     }
 }
 
-fn states(lab: &Lab) -> BTreeMap<String, String> {
+/// The state of each node of the cluster.
+pub fn states(lab: &Lab) -> BTreeMap<String, String> {
     let text = hosts(lab)
         .iter()
         .find_map(|host| lab.file(host, STATES))

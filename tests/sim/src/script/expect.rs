@@ -90,6 +90,11 @@ impl Player {
                     .any(|f| format!("{:?}", f.kind) == *kind);
                 (!found).then(|| "it was not found".to_string())
             }
+            ["breach", rule, _, ..] => {
+                let rule = rule.strip_suffix(':').ok_or("`RULE: WHY` is expected")?;
+                self.expected_breaches.insert(rule.to_string());
+                None
+            }
             _ => return Err("not an expectation".to_string()),
         };
         if let Some(wrong) = wrong {

@@ -4,6 +4,7 @@ mod actions;
 mod drbd;
 mod expect;
 mod fleet;
+mod judged;
 mod look;
 mod perform;
 mod quirks;
@@ -15,7 +16,9 @@ pub use perform::perform;
 pub use words::argv;
 
 use crate::io_errors::IoErrors;
+use crate::judge::Breach;
 use crate::{Fleet, Lab, Ran};
+use judged::LastAdvice;
 use look::look;
 use std::collections::{BTreeMap, BTreeSet};
 use times::{without_durations, without_times};
@@ -58,6 +61,7 @@ pub fn play(start: &str, script: &str) -> Result<Played, String> {
     }
     let end = look(&player.lab);
     player.check_findings();
+    player.judge_the_end();
     Ok(Played {
         printed: player.printed,
         end,
@@ -80,6 +84,9 @@ pub struct Player {
     /// How many lines of each host's system log have been printed or skipped.
     log_lines_seen: BTreeMap<String, usize>,
     expected: BTreeSet<String>,
+    last_advice: Option<LastAdvice>,
+    breaches: Vec<Breach>,
+    expected_breaches: BTreeSet<String>,
 }
 
 impl Player {
@@ -96,6 +103,9 @@ impl Player {
             results_printed: 0,
             log_lines_seen: BTreeMap::new(),
             expected: BTreeSet::new(),
+            last_advice: None,
+            breaches: Vec::new(),
+            expected_breaches: BTreeSet::new(),
         })
     }
 
@@ -147,6 +157,8 @@ impl Player {
                 fleet: self.lab.fleet(),
             });
         }
+        self.note_typed(&ran);
+        self.note_advice(&ran);
         self.last = Some(ran);
         Ok(())
     }

@@ -1,0 +1,204 @@
+//! When the judge is asked, and the rules that need a history to go on.
+
+use super::services;
+use super::world::{Ended, Host, World};
+use crate::failure::{Failure, Rule};
+use sim::Ran;
+use sim::judge::advice::{self, Advice};
+use sim::judge::conditions::Answer;
+use sim::judge::{self, alarms, copies, truth};
+
+const STATUS: &str = "xen-migrate status --fleet --exit-code";
+
+/// How often the operator looks at `status --fleet` before giving up.
+const ROUNDS: usize = 6;
+
+/// How many pieces of advice the operator follows before looking again.
+const MOST_ADVICE: usize = 8;
+
+/// How many halves of a minute a cluster has for a failover: the fence, and one retry.
+const FAILOVER_TIME: usize = 4;
+
+const MOST_TRIAL_DEATHS: usize = 2;
+
+/// After an episode. It changes nothing on the hosts.
+pub fn judge(world: &mut World) {
+    if !world.truth(truth::missing_guests).is_empty() {
+        world.count("judged: a guest is down");
+    }
+    world.note(alarms::missing_guests_are_critical(&world.hosts.lab));
+    let Some(host) = world.dice.any_of(&world.in_service()) else {
+        return;
+    };
+    let mut copy = world.copy();
+    let status = copy.hosts.run(host, STATUS);
+    judge_advice(&mut copy, &status);
+    if status.code == 0 && world.trial_deaths < MOST_TRIAL_DEATHS && world.dice.one_in(2) {
+        world.trial_deaths += 1;
+        let _ = any_host_may_die(&mut copy);
+    }
+    world.take_results_of(copy);
+}
+
+/// Judges each `lvremove`, and tries one piece of advice.
+pub fn judge_advice(world: &mut World, ran: &Ran) {
+    world.note(copies::judge(&world.hosts.lab, ran));
+    let mut all = advice::printed_by(ran);
+    all.retain(|it| world.truth(|fleet| it.answer(fleet).can_be_true()));
+    let Some(advice) = world.dice.any_of(&all) else {
+        return;
+    };
+    world.count("judged: advice");
+    match advice::judge(&world.hosts.lab, ran, &advice) {
+        Err(breach) if breach.rule == judge::Rule::Detour => {
+            world.count(&format!("a detour: {}", Failure::from(breach).kind()));
+        }
+        verdict => world.note(verdict),
+    }
+}
+
+/// `status --fleet` is OK. So a host dies, and all guests that worked must work again.
+fn any_host_may_die(world: &mut World) -> Result<(), Ended> {
+    let mut guests = world.guests();
+    guests.retain(|guest| world.truth(|fleet| truth::works(fleet, guest)));
+    let busy = world.hosts_where(|fleet, host| !fleet.host(host).domains.is_empty());
+    let victim = world
+        .dice
+        .pick(&[world.living(), busy.clone(), busy].concat());
+    world.count("judged: a death after OK");
+    // A failover would excuse itself with its warning of lost writes.
+    if let Some(guest) = guests
+        .iter()
+        .find(|it| !world.truth(|fleet| truth::is_mirrored(fleet, it)))
+    {
+        let what = format!("all is OK, but a standby lacks writes of {guest}");
+        world.fail(Rule::Green, what, "expect exit 1", Vec::new());
+        return Ok(());
+    }
+    world.play(format!("power off {victim}"))?;
+    let first_down = |world: &World| {
+        let mut guests = guests.iter();
+        guests.find(|guest| !world.truth(|fleet| truth::works(fleet, guest)))
+    };
+    let mut evidence = Vec::new();
+    for _ in 0..FAILOVER_TIME {
+        services::half_a_minute(world)?;
+        let Some(guest) = first_down(world) else {
+            return Ok(());
+        };
+        if world.site.cluster.is_none() {
+            let standbys = world.hosts_where(|fleet, host| {
+                truth::is_on(fleet, host) && truth::holders(fleet, guest).contains(host)
+            });
+            for host in standbys {
+                evidence.push(follow_status_on(world, host)?);
+            }
+        }
+    }
+    if let Some(guest) = first_down(world) {
+        let host = world.dice.pick(&world.living());
+        evidence.push(world.run(host, STATUS)?);
+        let what = format!("all was OK, and {guest} is down after the death of {victim}");
+        let place = world.hosts_where(|fleet, host| {
+            truth::is_on(fleet, host) && truth::holders(fleet, guest).contains(host)
+        });
+        let expectation = format!(
+            "expect runs {guest} on {}",
+            place.first().unwrap_or(&victim)
+        );
+        world.fail(Rule::Green, what, &expectation, evidence);
+    }
+    Ok(())
+}
+
+pub fn take_advice(world: &mut World) -> Result<(), Ended> {
+    follow_status(world).map(drop)
+}
+
+fn follow_status(world: &mut World) -> Result<Ran, Ended> {
+    let hosts = world.in_service();
+    let host = world.dice.any_of(&hosts).unwrap_or(world.living()[0]);
+    follow_status_on(world, host)
+}
+
+/// Types `status --fleet`, and the first advice that applies to each problem.
+fn follow_status_on(world: &mut World, host: Host) -> Result<Ran, Ended> {
+    let status = world.run(host, STATUS)?;
+    follow(world, &status, &mut Vec::new())?;
+    Ok(status)
+}
+
+/// Also follows the advice of advised commands. `followed` keeps that from going in a circle.
+fn follow(world: &mut World, ran: &Ran, followed: &mut Vec<Advice>) -> Result<(), Ended> {
+    world.note(copies::judge(&world.hosts.lab, ran));
+    for advice in advice::printed_by(ran) {
+        let answer = world.truth(|fleet| advice.answer(fleet));
+        let is_done = |earlier: &Advice| {
+            let is_alternative = earlier.problem == advice.problem && earlier.condition.is_some();
+            is_alternative || earlier.commands == advice.commands
+        };
+        if !matches!(answer, Answer::Yes | Answer::Gladly)
+            || followed.iter().any(is_done)
+            || followed.len() == MOST_ADVICE
+        {
+            continue;
+        }
+        followed.push(advice.clone());
+        if advice.commands[0].1.starts_with("lvremove") {
+            world.count("`lvremove` is followed");
+        }
+        for (host, command) in &advice.commands {
+            let mut ran = world.run(host, command)?;
+            while let Some(longer) = world.truth(|fleet| advice::with_more_proof(fleet, &ran)) {
+                ran = world.run(host, &longer)?;
+            }
+            services::react(world)?;
+            if !command.contains(" status") {
+                follow(world, &ran, followed)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// With all hosts and links up, the advice starts every guest, and a healthy fleet is OK.
+pub fn advice_leads_to_ok(world: &mut World) -> Result<(), Ended> {
+    let mut problems = Vec::new();
+    for round in 0..ROUNDS {
+        services::half_a_minute(world)?;
+        if round > 0 {
+            world.play("wait 90s")?;
+        }
+        services::timers(world)?;
+        let status = follow_status(world)?;
+        if status.code == 0 {
+            world.count("judged: OK at the end");
+            world.note(alarms::judge(&world.hosts.lab));
+            return any_host_may_die(world);
+        }
+        let problem = first_problem(&status);
+        if problems.iter().filter(|it| **it == problem).count() == 2 {
+            break;
+        }
+        problems.push(problem);
+    }
+    let host = world.dice.pick(&world.in_service());
+    let status = world.run(host, STATUS)?;
+    let problem = first_problem(&status);
+    if let Some(guest) = world.truth(truth::missing_guests).first() {
+        let what = format!("no advice starts {guest}: {problem}");
+        world.fail(Rule::Advice, what, "expect exit 0", vec![status]);
+    } else if status.code != 0 && world.truth(truth::is_healthy) {
+        let what = format!("a healthy fleet is not OK: {problem}");
+        world.fail(Rule::Green, what, "expect exit 0", vec![status]);
+    } else if status.code != 0 {
+        world.count(&format!("left at the end: {problem}"));
+    }
+    Ok(())
+}
+
+fn first_problem(status: &Ran) -> String {
+    let mut lines = status.err.lines().chain(status.out.lines());
+    let problem = lines.find(|line| line.contains(": "));
+    problem.unwrap_or_default().to_string()
+}

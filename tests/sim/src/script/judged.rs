@@ -1,0 +1,65 @@
+//! The rules of the judge, which hold in every scenario that has no `expect breach` for them.
+
+use super::Player;
+use crate::judge::advice::{self, Advice};
+use crate::judge::{Recording, alarms, copies};
+use crate::{Lab, Ran};
+
+/// The advice of a command, and the hosts as they were then.
+pub(super) struct LastAdvice {
+    lab: Lab,
+    ran: Ran,
+    all: Vec<Advice>,
+}
+
+impl Player {
+    /// Keeps the last `If …:` whose condition is true for the end. Trying all would take too long.
+    /// The runner follows `Fix:`, and asks more of it.
+    pub(super) fn note_advice(&mut self, ran: &Ran) {
+        self.breaches.extend(copies::judge(&self.lab, ran).err());
+        let mut all = advice::printed_by(ran);
+        all.retain(|it| it.condition.is_some());
+        all.retain(|it| self.lab.with(|fleet| it.answer(fleet).can_be_true()));
+        if !all.is_empty() {
+            self.last_advice = Some(LastAdvice {
+                lab: Recording::copy_of(&self.lab).lab,
+                ran: ran.clone(),
+                all,
+            });
+        }
+    }
+
+    /// What the scenario types itself need not be tried.
+    pub(super) fn note_typed(&mut self, ran: &Ran) {
+        let beginning = |command: &str| Vec::from_iter(command.split(' ').take(3)).join(" ");
+        if let Some(last) = self.last_advice.as_mut().filter(|_| ran.code == 0) {
+            let is_typed = |it: &Advice| beginning(&it.commands[0].1) == beginning(&ran.command);
+            last.all.retain(|it| !is_typed(it));
+        }
+    }
+
+    pub(super) fn judge_the_end(&mut self) {
+        if let Some(LastAdvice { lab, ran, all }) = self.last_advice.take() {
+            let verdicts = all.iter().map(|it| advice::judge(&lab, &ran, it));
+            self.breaches.extend(verdicts.filter_map(Result::err));
+        }
+        self.breaches.extend(alarms::judge(&self.lab).err());
+        let mut unseen = self.expected_breaches.clone();
+        for breach in &self.breaches {
+            let rule = format!("{:?}", breach.rule);
+            unseen.remove(&rule);
+            if self.expected_breaches.contains(&rule) {
+                continue;
+            }
+            let mut text = format!("{rule}: {}", breach.what);
+            for ran in &breach.evidence {
+                text += &format!("\n{}$ {}\n{}{}", ran.host, ran.command, ran.err, ran.out);
+            }
+            self.broken.push(text);
+        }
+        for rule in unseen {
+            self.broken
+                .push(format!("expect breach {rule}: that rule has held"));
+        }
+    }
+}
