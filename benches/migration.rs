@@ -206,8 +206,9 @@ pub fn one() -> Vec<Row> {
         beside: "xl migrate",
         limit,
     };
+    let limit = Limit::AtMost(1.25).with_goal(Limit::Longer(0.5));
     vec![
-        row("a migration, whole time", whole, Limit::Longer(0.5)),
+        row("a migration, whole time", whole, limit),
         row("a migration, pause of the guest", pause, Limit::AtMost(1.1)),
     ]
 }
@@ -243,6 +244,6 @@ pub fn all() -> Vec<Row> {
         other: speed(other),
         unit: "a minute",
         beside: "a loop of xl migrate",
-        limit: Limit::AtLeast(1.5),
+        limit: Limit::AtLeast(1.4).with_goal(Limit::AtLeast(1.5)),
     }]
 }

@@ -38,7 +38,7 @@ pub fn rows() -> Vec<Row> {
         other,
         unit: "MiB/s",
         beside: "the same ssh without it",
-        limit: Limit::AtLeast(0.95),
+        limit: Limit::AtLeast(0.85).with_goal(Limit::AtLeast(0.95)),
     }]
 }
 

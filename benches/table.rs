@@ -16,6 +16,13 @@ pub enum Limit {
     AtMostPlus(f64, f64),
     /// At most this many seconds, whatever the other value is.
     Seconds(f64),
+    /// At most `share` of the `seconds` that a third way has taken in the same run.
+    ShareOf {
+        share: f64,
+        seconds: f64,
+        way: &'static str,
+    },
+    Either(Box<Limit>, Box<Limit>),
     /// The goal is shown beside the limit, and may be missed.
     WithGoal {
         limit: Box<Limit>,
@@ -25,6 +32,10 @@ pub enum Limit {
 }
 
 impl Limit {
+    pub fn or(self, other: Limit) -> Limit {
+        Limit::Either(Box::new(self), Box::new(other))
+    }
+
     pub fn with_goal(self, goal: Limit) -> Limit {
         Limit::WithGoal {
             limit: Box::new(self),
@@ -60,6 +71,8 @@ impl Row {
             Limit::Longer(seconds) => self.ours - self.other <= seconds,
             Limit::AtMostPlus(most, seconds) => self.ours <= most * self.other + seconds,
             Limit::Seconds(most) => self.ours <= most,
+            Limit::ShareOf { share, seconds, .. } => self.ours <= share * seconds,
+            Limit::Either(ref one, ref other) => self.meets(one) || self.meets(other),
             Limit::WithGoal { ref limit, .. } => self.meets(limit),
             Limit::None => true,
         }
@@ -76,6 +89,12 @@ impl Row {
                 format!("{most} at most, + {seconds:.1} s: {result}")
             }
             Limit::Seconds(most) => format!("{most} s at most: {result}"),
+            Limit::ShareOf { share, way, .. } => format!("{share} of {way} at most: {result}"),
+            Limit::Either(one, other) => format!(
+                "{}, or {}, so {result}",
+                self.verdict(one, "yes", "no"),
+                self.verdict(other, "yes", "no")
+            ),
             Limit::WithGoal { limit, goal } => format!(
                 "{}; goal {}",
                 self.verdict(limit, met, missed),

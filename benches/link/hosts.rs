@@ -24,6 +24,42 @@ pub enum Way {
     OursWithMaxPause,
     Ssh,
     SshCompressing,
+    /// `COMPRESSOR | ssh`, and the same program unpacks on the target.
+    Piped(Compressor),
+}
+
+/// What an admin would put in front of ssh.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compressor {
+    Lz4,
+    Zstd,
+}
+
+impl Compressor {
+    pub const ALL: [Compressor; 2] = [Compressor::Lz4, Compressor::Zstd];
+
+    pub fn program(self) -> &'static str {
+        match self {
+            Compressor::Lz4 => "lz4",
+            Compressor::Zstd => "zstd",
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Compressor::Lz4 => "lz4 | ssh",
+            Compressor::Zstd => "zstd -1 | ssh",
+        }
+    }
+
+    /// A shell that compresses its input for `ssh`.
+    fn before(self, ssh: &Command) -> Command {
+        let mut sh = Command::new("sh");
+        sh.env_clear().env("PATH", SYSTEM_PATH).arg("-c");
+        sh.arg(format!("{} -1 -c | \"$@\"", self.program()));
+        sh.arg("sh").arg(ssh.get_program()).args(ssh.get_args());
+        sh
+    }
 }
 
 /// Sizes are in MiB.
@@ -128,6 +164,11 @@ impl Hosts {
             }
             Way::Ssh => alpha.ssh(&[], gamma, &[&receiver(gamma, mapping)]),
             Way::SshCompressing => alpha.ssh(&["-C"], gamma, &[&receiver(gamma, mapping)]),
+            Way::Piped(compressor) => {
+                let (program, receiver) = (compressor.program(), receiver(gamma, mapping));
+                let unpack = format!("{program} -d -c | {{\n{receiver}\n}}");
+                compressor.before(&alpha.ssh(&[], gamma, &[&unpack]))
+            }
         };
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn().expect("ssh");

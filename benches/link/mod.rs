@@ -1,5 +1,6 @@
 //! The time that the memory of a guest takes over a link of 1 Gbit/s and over an unlimited one:
-//! through the executable at both ends, over plain ssh, and over `ssh -C`.
+//! through the executable at both ends, over plain ssh, over `ssh -C`, and through a compressor in
+//! front of ssh.
 //!
 //! The benchmark starts itself once more in a new network namespace, whose loopback is the link.
 
@@ -12,7 +13,7 @@ mod usage;
 
 use crate::dom0::{can_run_sshd, find};
 use crate::table::{Limit, Row, median};
-use hosts::{Copied, Hosts, Way};
+use hosts::{Compressor, Copied, Hosts, Way};
 use mapping::Mapping;
 use memory::{Kind, Memory};
 use serde::de::DeserializeOwned;
@@ -35,6 +36,10 @@ const ENDS: [&str; 2] = ["source", "target"];
 
 /// The options of `tc qdisc … tbf`.
 const GIGABIT: [&str; 6] = ["rate", "1gbit", "burst", "512kb", "latency", "5ms"];
+
+/// A slow processor cannot fill the link with compressed data, and neither can a pipe. It is enough
+/// to take this share of the faster pipe's time.
+const SHARE_OF_PIPE: f64 = 0.75;
 
 /// In MiB.
 const MOST_MEMORY: f64 = 64.0;
@@ -88,6 +93,8 @@ struct Figures {
     unlimited: Times,
     /// Measured once and on the slow link: it takes minutes, and the processor is its limit.
     ssh_compressing: Option<f64>,
+    /// The faster of the pipes, once and on the slow link. `None` for random data.
+    pipe: Option<(Compressor, f64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -124,7 +131,14 @@ pub fn rows() -> Vec<Row> {
 
 fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
     let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
-    let on_gigabit = Limit::AtMost(case.limit);
+    let mut on_gigabit = Limit::AtMost(case.limit);
+    if let Some((compressor, seconds)) = figures.pipe {
+        on_gigabit = on_gigabit.or(Limit::ShareOf {
+            share: SHARE_OF_PIPE,
+            seconds,
+            way: compressor.name(),
+        });
+    }
     let time = |link: &str, ours, other, beside, limit| Row {
         what: format!("{}, {link}", case.name()),
         ours,
@@ -173,6 +187,10 @@ fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
             });
         }
     }
+    if let Some((compressor, other)) = figures.pipe {
+        let beside = compressor.name();
+        rows.push(time("1 Gbit/s", gigabit.ours, other, beside, Limit::None));
+    }
     if let Some(other) = figures.ssh_compressing {
         rows.push(time("1 Gbit/s", gigabit.ours, other, "ssh -C", Limit::None));
     }
@@ -184,7 +202,7 @@ fn from_namespace<T: DeserializeOwned>(name: &str) -> Option<T> {
     if !can_run_sshd("the link") {
         return None;
     }
-    let tools = ["unshare", "ip", "tc"];
+    let tools = ["unshare", "ip", "tc", "lz4", "zstd"];
     if tools.iter().any(|tool| find(tool).is_none()) {
         eprintln!("SKIPPED: the link: it needs {}", tools.join(", "));
         return None;
@@ -261,7 +279,11 @@ fn measure(hosts: &Hosts, case: &LinkCase) -> Figures {
     let is_quick = env::var_os("XEN_DRBD_BENCH_QUICK").is_some();
     let wants_compressing = !is_quick && case.mapping == Mapping::Instant;
     let ssh_compressing = wants_compressing.then(|| copy(Way::SshCompressing).seconds);
+    let is_compressible = !matches!(case.kind, Kind::Random);
+    let compressors = Compressor::ALL.into_iter().filter(|_| is_compressible);
+    let pipes = compressors.map(|compressor| (compressor, copy(Way::Piped(compressor)).seconds));
     Figures {
+        pipe: pipes.min_by(|one, other| one.1.total_cmp(&other.1)),
         mib: memory.mib as f64,
         left_by_lz4: memory.compression_ratio(Packing::Lz4),
         left_by_zstd: memory.compression_ratio(Packing::Zstd),
