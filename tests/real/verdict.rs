@@ -286,6 +286,25 @@ fn the_gate_says_what_was_not_played_and_why() {
 }
 
 #[test]
+fn in_ci_a_guest_must_have_migrated_on_real_xen() {
+    let late = |stories| {
+        format!("echo 'tests/real: not played, for want of time: {stories}' >&2; exit 78")
+    };
+    for (stories, time, code) in [
+        (late("43-dead"), "5400", 0),
+        (late("38-article, 43-dead"), "5400", 1),
+        ("exit 77".to_string(), "5400", 1),
+        // With little time the first story is still played, and with none that is a failure.
+        ("[ \"$1 $REAL_TIME\" = '38 0' ]".to_string(), "1600", 0),
+        ("exit 0".to_string(), "400", 1),
+    ] {
+        let variables = [("CI", "true"), ("CI_TIME", time)];
+        let ended = gate_with("gate-ci", &[("tests/real/run", &stories)], &variables);
+        assert_eq!(ended.code, Some(code), "{ended}");
+    }
+}
+
+#[test]
 fn the_gate_plays_the_packaged_program_when_the_builds_have_ended() {
     let ended = gate(
         "gate-order",
@@ -318,7 +337,7 @@ fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
         &[
             (
                 "bin/cargo",
-                "case \"$*\" in *'--test walks') sleep 1; touch walked ;; esac",
+                "case \"$*\" in *'--test walks -- '* | *'--test walks --') sleep 1; touch walked ;; esac",
             ),
             (".ci/oldest-rust", "sleep 1; touch linted"),
             (
@@ -338,7 +357,7 @@ fn the_gate_names_what_has_failed_in_the_background() {
             ("tests/package/debs", "exit 1"),
             (
                 "bin/cargo",
-                "case \"$*\" in *'--test walks') exit 101 ;; esac",
+                "case \"$*\" in *'--test walks -- '* | *'--test walks --') exit 101 ;; esac",
             ),
         ],
     );
@@ -352,6 +371,10 @@ fn the_gate_names_what_has_failed_in_the_background() {
 
 /// Runs `.ci/run` where all that it calls succeeds, except for these scripts.
 fn gate(name: &str, scripts: &[(&str, &str)]) -> Ended {
+    gate_with(name, scripts, &[])
+}
+
+fn gate_with(name: &str, scripts: &[(&str, &str)], variables: &[(&str, &str)]) -> Ended {
     let folder = new_folder(name);
     let script = |path: &str, text: &str| put(&folder, path, &format!("#!/bin/sh\n{text}\n"));
     put(&folder, ".ci/run", &read("../../.ci/run"));
@@ -385,8 +408,10 @@ fn gate(name: &str, scripts: &[(&str, &str)]) -> Ended {
     command
         .arg(folder.join(".ci/run"))
         .env_remove("REAL")
+        .env_remove("CI")
         .env_remove("CI_TIME")
-        .env_remove("XEN_DRBD_BINARY");
+        .env_remove("XEN_DRBD_BINARY")
+        .envs(variables.iter().copied());
     end(command, &folder)
 }
 
