@@ -126,7 +126,7 @@ pub(super) fn report_findings(
         let why = msg!("it last ran on a host that is up");
         result.left_off(domu, &msg!("{} is not started: {}", domu, why).into());
     }
-    report_stopped_on_purpose(context, job, &selection.orphans, result);
+    report_stopped_on_purpose(context, job, &fleet.here.host, &selection.orphans, result);
     report_skipped(context, job, &fleet.here.host, &selection.orphans, result);
     if !job.is_for_fleet() {
         warn_of_domus_that_may_lose_writes(context, &msg!("here"), &selection.declaration);
@@ -185,12 +185,14 @@ fn report_stalls(
 fn report_stopped_on_purpose(
     context: Context<'_>,
     job: &Job,
+    us: &HostName,
     orphans: &Orphans,
     result: &mut FailoverResult,
 ) {
-    for (domu, mark) in &orphans.kept_off {
+    for (Orphan { domu, start_on, .. }, mark) in &orphans.kept_off {
         let text = overlooked::stopped_on_purpose_message(context, domu, mark);
         let advice = failover_advice_if(job, domu, msg!("it should run"));
+        let advice = advice.on(start_on.as_ref().unwrap_or(us)).as_seen_from(us);
         report_left_off(context, domu, Note::new(text, [advice]), result);
     }
 }

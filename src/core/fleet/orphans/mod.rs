@@ -49,7 +49,7 @@ pub(crate) struct Orphans {
     /// The domUs that may be running on other hosts, which do not answer either.
     pub maybe_running_elsewhere: Vec<(DomuName, Vec<HostName>)>,
     /// The domUs that `xen-migrate stop` has stopped, and that are therefore meant to be down.
-    pub kept_off: Vec<(DomuName, StopMark)>,
+    pub kept_off: Vec<(Orphan, StopMark)>,
     /// The domUs that may have been stopped on purpose, because a host cannot read their mark. Each
     /// comes with the error.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
@@ -97,7 +97,7 @@ impl Orphans {
                 OrphanCase::MaybeRunningOn(hosts) => {
                     orphans.maybe_running_elsewhere.push((name, hosts));
                 }
-                OrphanCase::KeptOff(mark) => orphans.kept_off.push((name, mark)),
+                OrphanCase::KeptOff(mark) => orphans.kept_off.push((orphan, mark)),
                 OrphanCase::MaybeKeptOff(why) => orphans.maybe_kept_off.push((orphan, why)),
                 OrphanCase::Skipped(reason) => orphans.skipped.push((orphan, reason)),
             }
@@ -151,7 +151,7 @@ impl Orphans {
     /// Whether the domU is left down because it is off, or because its home has answered and does
     /// not start it. One of `maybe_kept_off` does not count: its mark could not be read.
     pub(crate) fn counts_as_stopped_on_purpose(&self, domu: &DomuName) -> bool {
-        self.kept_off.iter().any(|(name, _)| name == domu)
+        self.kept_off.iter().any(|(orphan, _)| orphan.domu == *domu)
             || self
                 .stopped_at_home
                 .iter()

@@ -6,7 +6,7 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::names::{ResourceName, join};
 use crate::core::replication::connect;
@@ -128,9 +128,30 @@ pub(in crate::core::start) fn objection_to_peer(
                     Advice::Do(msg!("Bring {} back: it may have the only good disk.", host));
                 return Note::new(what, [advice]);
             }
-            Note::new(what, Some(Advice::failover_if_dead(host, domu)))
+            Note::new(what, [advice_to_fail_over(facts, configured, &host)])
         }
     }
+}
+
+/// The failover without `host`. It implies one dead host, so several have to be named.
+fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host: &str) -> Advice {
+    let mut dead = Vec::new();
+    if let Some(replica) = facts.replica(&configured.resource) {
+        for link in links(replica, Some(configured)) {
+            if !link.is_connected() && absent::answer_of(facts, &link).is_none() {
+                dead.extend(link.host().cloned());
+            }
+        }
+    }
+    if dead.len() < 2 {
+        return Advice::failover_if_dead(host, facts.domu);
+    }
+    let failover = OwnCommand::Failover {
+        domu: facts.domu,
+        dead: &dead,
+        reason: None,
+    };
+    failover.as_fix_if(msg!("{} are all dead", join(&dead, ", ")))
 }
 
 /// The objection to a peer to which DRBD does not try to connect.
