@@ -42,8 +42,14 @@ fn stops_on(system: &dyn System, resource: &ResourceName) -> StopSerials {
         if !mark.off {
             continue;
         }
-        let (own, received) = (domu_lists::read_own(system).list, domu_lists::all_received(system));
-        let mut records = received.values().chain([&own]).filter_map(|list| list.current_record(&domu));
+        let (own, received) = (
+            domu_lists::read_own(system).list,
+            domu_lists::all_received(system),
+        );
+        let mut records = received
+            .values()
+            .chain([&own])
+            .filter_map(|list| list.current_record(&domu));
         if records.any(|record| record.resources.contains(resource)) {
             stops.insert(domu, mark.serial);
         }
