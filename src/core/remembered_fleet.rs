@@ -40,10 +40,26 @@ struct RememberedHost {
     /// For those of `domus` whose last mark there is a `start`, its serial. They drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
-    /// The domUs that it has run while a host without their disks had a guest of the same name, each
-    /// with its resources. Only the host itself notes them. Releases before 0.7.0 drop this.
+    /// The domUs that it has run while a host without their disks had a guest of the same name. Only
+    /// the host itself notes them. Releases before 0.7.0 drop this.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    beside_namesakes: BTreeMap<DomuName, Vec<ResourceName>>,
+    beside_namesakes: BTreeMap<DomuName, NameClaim>,
+}
+
+/// Which guest a host means by a name that another guest has too.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+struct NameClaim {
+    resources: Vec<ResourceName>,
+    /// The resources of the other claims that were known while the guest ran.
+    beside: Vec<ResourceName>,
+}
+
+impl NameClaim {
+    fn has_run_beside(&self, other: &NameClaim) -> bool {
+        let mut known = self.beside.iter().chain(&self.resources);
+        known.any(|it| other.resources.contains(it))
+    }
 }
 
 /// A guest of this host, for telling it from others of its name.
@@ -59,7 +75,7 @@ impl RememberedHost {
     fn has_namesake_of(&self, host: &HostName, guest: &OwnGuest<'_>) -> bool {
         let has_its_disks = has_host(&guest.disk_hosts, host);
         match self.beside_namesakes.get(guest.name) {
-            Some(resources) => {
+            Some(NameClaim { resources, .. }) => {
                 !has_its_disks || !resources.iter().any(|it| guest.resources.contains(it))
             }
             None => !has_its_disks && self.domus.contains(guest.name),
@@ -112,8 +128,8 @@ impl RememberedFleet {
         }
     }
 
-    /// Notes which of the `running` guests of `us` have a namesake now. The note of one that is down
-    /// stays for as long as it `has_config`.
+    /// Notes which of the `running` guests of `us` have a namesake. A note stays for as long as its
+    /// guest `has_config`, because so may the namesake that was kept from starting.
     pub(crate) fn note_namesakes(
         &mut self,
         us: &HostName,
@@ -124,11 +140,16 @@ impl RememberedFleet {
         let mut noted = before.unwrap_or_default();
         noted.retain(|domu, _| has_config(domu));
         for guest in running {
-            if self.host_with_namesake(us, guest).is_some() {
-                noted.insert(guest.name.clone(), guest.resources.clone());
-            } else {
-                noted.remove(guest.name);
+            let namesakes = self.namesakes(us, guest);
+            if namesakes.is_empty() && !noted.contains_key(guest.name) {
+                continue;
             }
+            let claims = namesakes.iter().filter_map(|(_, claim)| *claim);
+            let claim = NameClaim {
+                resources: guest.resources.clone(),
+                beside: claims.flat_map(|it| it.resources.clone()).collect(),
+            };
+            noted.insert(guest.name.clone(), claim);
         }
         let record = self.0.entry(us.clone()).or_default();
         if record.beside_namesakes != noted {
@@ -138,24 +159,40 @@ impl RememberedFleet {
     }
 
     /// The host that has started a guest of this name on other disks, unless this guest has run
-    /// beside it. That may be the same guest, restored from a backup.
+    /// beside it. That may be the same guest, restored from a backup. A host that has made no claim
+    /// counts only if it `has_answered`: its record may be ours, from before a change of name.
     pub(crate) fn host_with_new_namesake(
         &self,
         us: &HostName,
         guest: &OwnGuest<'_>,
+        has_answered: impl Fn(&HostName) -> bool,
     ) -> Option<&HostName> {
-        let has_run_beside = self.0.iter().any(|(host, record)| {
-            record.beside_namesakes.contains_key(guest.name)
-                && (host == us || !record.has_namesake_of(host, guest))
-        });
-        self.host_with_namesake(us, guest)
-            .filter(|_| !has_run_beside)
+        let mut own_claims = Vec::new();
+        for (host, record) in &self.0 {
+            if host == us || !record.has_namesake_of(host, guest) {
+                own_claims.extend(record.beside_namesakes.get(guest.name));
+            }
+        }
+        let mut namesakes = self.namesakes(us, guest).into_iter();
+        let (host, _) = namesakes.find(|(host, claim)| match claim {
+            Some(claim) => !own_claims.iter().any(|own| own.has_run_beside(claim)),
+            None => own_claims.is_empty() && has_answered(host),
+        })?;
+        Some(host)
     }
 
-    fn host_with_namesake(&self, us: &HostName, guest: &OwnGuest<'_>) -> Option<&HostName> {
-        let mut others = self.0.iter().filter(|(host, _)| !host.same_host(us));
-        let (host, _) = others.find(|(host, record)| record.has_namesake_of(host, guest))?;
-        Some(host)
+    fn namesakes(
+        &self,
+        us: &HostName,
+        guest: &OwnGuest<'_>,
+    ) -> Vec<(&HostName, Option<&NameClaim>)> {
+        let mut namesakes = Vec::new();
+        for (host, record) in &self.0 {
+            if !host.same_host(us) && record.has_namesake_of(host, guest) {
+                namesakes.push((host, record.beside_namesakes.get(guest.name)));
+            }
+        }
+        namesakes
     }
 
     /// Whether the host was last seen with the domU, after a `start` that is newer than this `stop`.
@@ -343,22 +380,29 @@ mod tests {
         };
         let (old, restored) = (guest("old", "a b"), guest("new", "c d"));
         let mut fleet = chain();
-        assert_eq!(fleet.host_with_new_namesake(&host("a"), &old), None);
+        let taken_by = |fleet: &RememberedFleet, us, guest| {
+            let taker = fleet.host_with_new_namesake(&host(us), guest, |_| false);
+            taker.cloned()
+        };
+        assert_eq!(taken_by(&fleet, "a", &old), None);
 
         fleet.note(&host("c"), names("b d"), names("web"));
         fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
         // It stays taken while the restored guest is down, and its own standby may start that.
         fleet.note(&host("c"), names("b d"), names(""));
         fleet.note_namesakes(&host("c"), &[], |_| true);
-        assert_eq!(
-            fleet.host_with_new_namesake(&host("a"), &old),
-            Some(&host("c"))
-        );
-        assert_eq!(fleet.host_with_new_namesake(&host("c"), &restored), None);
-        assert_eq!(fleet.host_with_new_namesake(&host("d"), &restored), None);
+        assert_eq!(taken_by(&fleet, "a", &old), Some(host("c")));
+        assert_eq!(taken_by(&fleet, "c", &restored), None);
+        assert_eq!(taken_by(&fleet, "d", &restored), None);
 
+        // The operator starts the old one instead.
         fleet.note_namesakes(&host("b"), &[guest("old", "a")], |_| true);
-        assert_eq!(fleet.host_with_new_namesake(&host("a"), &old), None);
+        assert_eq!(taken_by(&fleet, "a", &old), None);
+        assert_eq!(taken_by(&fleet, "c", &restored), Some(host("b")));
+
+        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        assert_eq!(taken_by(&fleet, "a", &old), None);
+        assert_eq!(taken_by(&fleet, "c", &restored), None);
     }
 
     #[test]

@@ -66,11 +66,13 @@ pub(crate) fn host_that_took_the_name(
     system: &dyn System,
     host_state: &HostState,
     remembered: &RememberedFleet,
+    peers: &Peers,
     domu: &DomuName,
     resources: Vec<ResourceName>,
 ) -> Option<HostName> {
     let guest = own_guest(system, host_state, domu, resources)?;
-    let host = remembered.host_with_new_namesake(&host_state.host, &guest);
+    let has_answered = |host: &HostName| matches!(peers.state(host), PeerState::Answered);
+    let host = remembered.host_with_new_namesake(&host_state.host, &guest, has_answered);
     host.cloned()
 }
 

@@ -2,6 +2,7 @@
 
 use crate::core::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::{domu_lists, domu_notes, last_primaries};
@@ -18,6 +19,22 @@ pub(crate) fn note(system: &dyn System, host_state: &HostState) {
 /// over here.
 pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
     note_with(system, drbd, &|_| false);
+}
+
+/// Notes the roles of one domU's disks, as after its migration.
+pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
+    let disks = &snapshot.replicas;
+    let seen = SeenRoles {
+        replicas: &Vec::from_iter(disks.iter().map(|it| it.replica.clone())),
+        configured: &Vec::from_iter(disks.iter().map(|it| it.configured.clone())),
+        is_used_here: &|_| snapshot.running_domain().is_some(),
+        stops_on: &|name| stops_on(system, name),
+    };
+    last_primaries::update(system, |records| {
+        let changed = last_primary::update(records, &seen);
+        records.retain(|name, _| disks.iter().all(|it| it.replica.resource != *name));
+        records.extend(changed);
+    });
 }
 
 fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&ResourceName) -> bool) {

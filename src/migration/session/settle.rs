@@ -20,6 +20,7 @@ use crate::core::migration::{Migration, Transfer};
 use crate::core::names::{HostName, join, unique};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::Moment;
+use crate::host::peers::roles;
 use crate::migration::placement;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -199,6 +200,9 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             }
 
             let settlement = self.decide_and_save_placement(&here, &there, waited);
+            if matches!(settlement.outcome, Outcome::Arrived(_)) {
+                roles::note_of_domu(system, &here);
+            }
             let is_peer_temporarily_unreachable = is_temporarily_unreachable(&there);
             if is_peer_temporarily_unreachable {
                 // If a step has failed, that is probably why. So its error is not reported.

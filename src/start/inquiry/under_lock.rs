@@ -45,6 +45,7 @@ impl StartInquiry {
                 system,
                 host_state,
                 fleet,
+                &self.peers,
                 &planned.domu,
                 resources,
             );
