@@ -52,12 +52,19 @@ fn host_of(lab: &Lab, name: &str) -> Host {
             host.write(&path[1..], &config);
         }
     }
+    host.write("events", &peer_device(0));
     host.write("sys/block/drbd7/size", "1\n");
     for disk in ["web", "web-data", "web2"] {
         host.write(&format!("dev/vg0/{disk}"), &(data_of(disk) + "metadata"));
     }
     host.write(IMAGE, "old");
     host
+}
+
+fn peer_device(out_of_sync: u32) -> String {
+    format!(
+        "exists peer-device replication:Established peer-disk:UpToDate out-of-sync:{out_of_sync}\n"
+    )
 }
 
 fn data_of(disk: &str) -> String {
@@ -67,6 +74,7 @@ fn data_of(disk: &str) -> String {
 fn backup() -> String {
     let script = SCRIPT
         .replace("\"/dev/", "\"dev/")
+        .replace("\"/var/", "\"var/")
         .replace("\"/sys/", "\"sys/");
     format!("set -- web backup\n{script}")
 }
@@ -121,6 +129,7 @@ fn a_failed_backup_keeps_the_last_one_and_leaves_no_snapshot() {
     for step in [
         "xen-migrate",
         "drbdadm",
+        "drbdsetup",
         "lvs",
         "lvcreate",
         second_snapshot,
@@ -164,6 +173,16 @@ fn a_host_without_a_current_replica_makes_no_backup() {
     let lab = fleet("8.4");
     type_at_home(&lab, "disk move web-data --from h02 --to h03 --yes");
     assert_fails_with(&host_of(&lab, STANDBY), "h02 has no replica");
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_standby_that_may_differ_makes_no_backup() {
+    let host = host_of(&fleet("8.4"), STANDBY);
+    host.write("events", &peer_device(4));
+    assert_fails_with(&host, "the replicas of web differ");
+    host.write("var/lib/xen-migrate/growing/web.json", "{}");
+    assert_fails_with(&host, "disk grow has not finished");
 }
 
 #[test]

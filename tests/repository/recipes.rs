@@ -28,6 +28,7 @@ ssh() { step ssh && (cd "$1" && command "${@:2}"); }
 dd() { step dd && command dd "$@"; }
 gzip() { step gzip && command gzip "$@"; }
 sync() { step sync; }
+drbdsetup() { step drbdsetup && cat events; }
 drbdadm() {
     step drbdadm "$@" || return
     case $1 in
