@@ -17,6 +17,7 @@ use crate::host::act::services::{folder_of, read};
 use crate::host::observe::hostname;
 use crate::system::{Call, Input, System};
 use crate::{drbd, msg};
+use glob::Pattern;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -129,14 +130,17 @@ impl ChangedConf<'_> {
         for folder in self.files_matching(folder) {
             let path_of = |name: &str| Path::new(&folder).join(name).display().to_string();
             let mut names = BTreeSet::from([name.to_string()]);
-            if name.contains(['*', '?']) {
+            if let Some(glob) = Pattern::new(&name)
+                .ok()
+                .filter(|_| name.contains(['*', '?', '[']))
+            {
                 names =
                     BTreeSet::from_iter(self.system.list(Path::new(&folder)).unwrap_or_default());
                 let changed = self.change.path.rsplit('/').next().unwrap_or_default();
                 if path_of(changed) == self.change.path {
                     names.insert(changed.to_string());
                 }
-                names.retain(|it| !it.starts_with('.') && matches(name.as_bytes(), it.as_bytes()));
+                names.retain(|it| !it.starts_with('.') && glob.matches(it));
             }
             for path in names.iter().map(|name| path_of(name)) {
                 // `drbdadm` may show another path of the changed file than the include has.
@@ -147,17 +151,6 @@ impl ChangedConf<'_> {
             }
         }
         found
-    }
-}
-
-/// Whether a name fits a pattern with `*` and `?`.
-fn matches(pattern: &[u8], name: &[u8]) -> bool {
-    match (pattern, name) {
-        ([b'*', rest @ ..], _) => (0..=name.len()).any(|taken| matches(rest, &name[taken..])),
-        ([wanted, rest @ ..], [first, tail @ ..]) => {
-            (*wanted == b'?' || wanted == first) && matches(rest, tail)
-        }
-        _ => pattern.is_empty() && name.is_empty(),
     }
 }
 
@@ -174,7 +167,7 @@ mod tests {
         for (path, text) in [
             (
                 "drbd.conf",
-                "include \"drbd.d/*.res\"; include \"/etc/drbd.d/m*/?\";",
+                "include \"drbd.d/*.res\"; include \"/etc/drbd.d/[l-n]*/?\";",
             ),
             (
                 "drbd.d/a.res",

@@ -5,6 +5,7 @@ use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
 use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::resync::VerifyLooks;
 use crate::core::disk::survey::Survey;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
@@ -90,6 +91,7 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
     let size = hosts.survey.device_size([site], site.volumes[0].number);
     let mut progress = DiskProgress::new(context, resource, msg!("verify"));
     let began = context.system.clock();
+    let mut looks = VerifyLooks::default();
     loop {
         fail_if_interrupted(context)?;
         hosts.refresh(&job.hosts(), false)?;
@@ -98,12 +100,23 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
             return Err(as_failure(host.state_as_obstacle(resource)));
         };
         if !host.is_verifying(resource) {
-            return Ok(());
+            let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
+            if volumes.all(|it| it.replication.is_established())
+                && looks.can_have_finished(context.system.clock())
+            {
+                return Ok(());
+            }
+            return Err(failed(msg!(
+                "The comparison of {} was cut short.",
+                resource
+            )));
         }
         let volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
         if let (Some(done), Some(size)) = (volumes.filter_map(|it| it.sync_progress).min(), size) {
             let done = u64::from(done).min(ALL_DONE);
-            progress.show(done, ALL_DONE, size.0 / ALL_DONE * (ALL_DONE - done));
+            let bytes_left = size.0 / ALL_DONE * (ALL_DONE - done);
+            looks.note(context.system.clock(), bytes_left);
+            progress.show(done, ALL_DONE, bytes_left);
         }
         context.sleep(pause_since(context, began));
     }

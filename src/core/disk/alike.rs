@@ -40,8 +40,14 @@ fn check_sectors(
     group: &str,
     survey: &Survey,
 ) -> Result<(), Note> {
+    let mut others = Vec::from_iter(job.sites.iter().filter(|site| site.host != new.host));
+    // A host of 0.6.0 does not tell its sizes, and then the replica that leaves stands in for it.
+    let is_unknown = |site: &&Site| sector_sizes(job, site, number, survey).is_empty();
+    if others.iter().any(is_unknown) {
+        others.extend(job.leaving_site());
+    }
     for own in sector_sizes(job, new, number, survey) {
-        for other in job.sites.iter().filter(|site| site.host != new.host) {
+        for other in &others {
             let mut sizes = sector_sizes(job, other, number, survey).into_iter();
             let Some(theirs) = sizes.find(|theirs| *theirs != own) else {
                 continue;

@@ -10,9 +10,11 @@ use super::new_replica::{await_resync, check_adjust, demotions};
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use super::volume::LvmVolume;
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::size::{MIB, Size};
+use crate::core::snapshot::verify_is_owed;
 use crate::msg;
 
 /// Whether the disk is smaller than `size`. One that is plainly larger is refused.
@@ -245,4 +247,21 @@ impl<'a> GrowingVolume<'a> {
             .group(&self.volume.name.group)?
             .size_for(Size(data.0 + MIB), peers))
     }
+}
+
+/// Only the host that has attached the disk knows of the debt. If its replica goes, two others would
+/// remain that have never been compared.
+pub(super) fn check_keeps_owed_verify(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    if job.staying_sites().filter(|it| it.has_disks()).count() < 2 {
+        return Ok(());
+    }
+    let replaced = job.new_sites().chain(job.leaving_site());
+    for host in replaced.filter_map(|site| survey.find(&site.host)) {
+        if host.owed_verifies.contains(&job.resource) && host.has_all_disks_attached(&job.resource)
+        {
+            let what = msg!("{}: {}", host.host, verify_is_owed(&job.resource));
+            return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
+        }
+    }
+    Ok(())
 }

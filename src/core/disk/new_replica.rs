@@ -85,7 +85,13 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
         }
         if let DiskWork::Add(disk) = &job.work {
             let fills = fill_steps(disk, &volume, size, *site == job.sites[0]);
-            let last = host.last_fills.get(&job.id).filter(|_| is_created);
+            // Nothing tells whether a volume was written since an earlier run has copied from it.
+            let is_unchanged = disk.image.as_ref().is_none_or(|image| {
+                let source = VolumeName::of_path(&image.path);
+                image.version.is_some() && source.is_none_or(|it| host.volume(&it).is_none())
+            });
+            let last = host.last_fills.get(&job.id);
+            let last = last.filter(|_| is_created && is_unchanged);
             let last = fills.iter().position(|step| Some(step) == last);
             steps.extend(fills.into_iter().skip(last.map_or(0, |last| last + 1)));
         }

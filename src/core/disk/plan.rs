@@ -451,6 +451,7 @@ impl<'a> DiskPlanner<'a> {
         let survey = self.survey;
         check_hosts(&job, survey)?;
         check_groups(&job, survey)?;
+        grow::check_keeps_owed_verify(&job, survey)?;
         match &job.work {
             DiskWork::Add(_) => {}
             DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
