@@ -82,6 +82,7 @@ fn state_of(lab: &Lab) -> Vec<String> {
     let caches = [
         "/run/xen-migrate/configs/",
         "/var/lib/xen-migrate/fleet.json",
+        "/var/lib/xen-migrate/last-primaries.json",
     ];
     lines.retain(|line| !caches.iter().any(|path| line.contains(path)));
     lines
