@@ -126,7 +126,7 @@ impl<'a> DiskHosts<'a> {
             self.survey.host(host).map_err(|why| why.what)?;
             calls.push(match self.call(host, order) {
                 Some(call) => call,
-                None => step_call_here(self.context.system, order),
+                None => step_call_here(self.context.system, order, self.context.common_options()),
             });
         }
         let can_be_repeated = orders.iter().all(|(_, order)| order.can_be_repeated());

@@ -75,7 +75,11 @@ pub(crate) fn step_call<S: RootStep>(login: &RootLogin<'_>, program: &str, step:
 }
 
 /// The same on this host, in a process of its own, so that it can run beside the other hosts.
-pub(crate) fn step_call_here<S: RootStep>(system: &dyn System, step: &S) -> Call {
+pub(crate) fn step_call_here<S: RootStep>(
+    system: &dyn System,
+    step: &S,
+    options: Vec<String>,
+) -> Call {
     let executable = system.own_executable();
     // It may be a copy or a hard link under that name.
     let applet = (!executable.ends_with("/xen-migrate")).then_some("xen-migrate");
@@ -83,6 +87,7 @@ pub(crate) fn step_call_here<S: RootStep>(system: &dyn System, step: &S) -> Call
         &executable,
         applet.into_iter().chain(S::ARGUMENTS.split(' ')),
     );
+    call.args.extend(options);
     call.stdin = Input::Bytes(serde_json::to_vec(step).unwrap_or_default());
     call.with_time_limit(STEP_TIME_LIMIT)
 }
