@@ -47,7 +47,7 @@ pub(super) fn watch_again(
     Ok(())
 }
 
-/// Carries out [`NextStep::Verify`].
+/// Compares the replicas, and notes that this is no longer owed.
 pub(super) fn settle(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     compare_replicas(hosts, job)?;
     // From here on DRBD's own marks keep the guest from a replica that differs.
