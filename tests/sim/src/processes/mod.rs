@@ -59,9 +59,10 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 26] = [
+pub const SIMULATED: [&str; 27] = [
     "drbdmeta",
     "lvcreate",
+    "lvm",
     "lvremove",
     "lvrename",
     "lvs",
