@@ -119,7 +119,8 @@ fn perform(
     let receives = words.iter().find(|word| !word.starts_with('-')) == Some(&"migrate-receive");
     let printer = EventPrinter(session);
     let mut input = Vec::new();
-    if name.starts_with("fence_") && words.is_empty() {
+    let reads_conf = name == "drbdadm" && words.starts_with(&["-c", "-"]);
+    if reads_conf || (name.starts_with("fence_") && words.is_empty()) {
         let _ = session.unlocked(|| std::io::stdin().read_to_end(&mut input));
     }
     let ctx = Ctx {
