@@ -5,7 +5,7 @@
 //! `quorum`, `verify-alg` and those of the resync's rate are read, when the file changes.
 
 use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
-use crate::model::{Conf, Fleet, PeerLink, Replica, Resource, VolumeConf};
+use crate::model::{Conf, Files, Fleet, PeerLink, Replica, Resource, VolumeConf};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
@@ -211,6 +211,10 @@ impl Fleet {
     pub fn with_drbd_conf(&self, host: &str, text: &[u8]) -> Result<Fleet, String> {
         let mut fleet = self.clone();
         let files = &mut fleet.host_mut(host).files;
+        // The copy must not touch the real files of the lab.
+        if matches!(files, Files::Folder(_)) {
+            *files = Files::Memory(BTreeMap::new());
+        }
         for name in files.list(FOLDER).unwrap_or_default() {
             files.remove(&format!("{FOLDER}/{name}"));
         }
