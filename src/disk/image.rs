@@ -3,9 +3,11 @@
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
-use crate::core::disk::volume::VolumeName;
+use crate::core::disk::volume::{LvmVolume, VolumeName};
 use crate::core::message::Message;
 use crate::core::size::Size;
+use crate::host::observe::block_layers::written_sectors;
+use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;
@@ -44,7 +46,7 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
         Some(volume) if volume.is_open => {
             return Err(msg!("{} is in use; take a snapshot of it instead", path));
         }
-        Some(volume) => (volume.size, volume.uuid.clone()),
+        Some(volume) => (volume.size, version_of(system, volume)),
         None => examine_file(system, path)?,
     };
     if is_inconsistent_replica(system, path, size)? {
@@ -58,6 +60,18 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
         size,
         version,
     })
+}
+
+/// A volume has no time of its last change, but the kernel counts its writes since the boot.
+fn version_of(system: &dyn System, volume: &LvmVolume) -> Option<String> {
+    let boot = system.read(Path::new(BOOT_ID)).ok()?;
+    let boot = String::from_utf8_lossy(&boot);
+    let written = written_sectors(system, &volume.name.path())?;
+    Some(format!(
+        "{} {} {written}",
+        volume.uuid.as_ref()?,
+        boot.trim()
+    ))
 }
 
 /// Its size, and the time of its last change.

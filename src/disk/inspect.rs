@@ -1,7 +1,7 @@
 //! Reads the [`HostDisks`] of this host. What cannot be read is an error, and never an empty list.
 
 use super::steps::{promotion_mark, query};
-use super::{COMMAND_LOCK, fill, image, lvm};
+use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::disk::edit::FileText;
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
@@ -22,7 +22,8 @@ use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::placement::replica_move;
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lock, former_replicas, growing_disks, remembered_fleet, status_file,
+    dead_hosts, disk_jobs, domu_lists, domu_lock, domu_notes, former_replicas, growing_disks,
+    last_primaries, remembered_fleet, status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -56,6 +57,7 @@ pub(super) fn inspect(
             .filter(|name| growing_disks::owed_verify(system, name).is_some())
             .collect(),
         last_fills: BTreeMap::new(),
+        connections: BTreeMap::new(),
         can_rehearse: true,
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
@@ -96,6 +98,7 @@ pub(super) fn inspect(
     };
     host.peers = known_hosts(system, &host);
     host.last_fills = fill::last_fills(system, &host.jobs);
+    host.connections = verify::connections(system, &host.jobs);
     add_files(system, &mut host)?;
     add_metadata(system, &mut host);
     host.inconsistent_volumes = inconsistent_volumes(system, &host);
@@ -298,7 +301,20 @@ fn add_domus(
 }
 
 fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> DataOfDisks {
-    let mut data = DataOfDisks::default();
+    let mut data = DataOfDisks {
+        last_primaries: last_primaries::read(system),
+        hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
+        ..DataOfDisks::default()
+    };
+    for (domu, _) in host.domus.iter().flatten() {
+        data.abandoned
+            .extend(domu_notes::abandoned_data(system, domu));
+    }
+    // A note outlasts the return of its host, but the bitmap's UUIDs do not.
+    data.abandoned.retain(|note| {
+        let now = drbd.bitmap_uuids_of_each(system, &[&note.resource], &note.host);
+        now.get(&note.resource) == Some(&note.uuids)
+    });
     for dead in drbd.valid_dead_declarations(system, |_| true) {
         let disks = dead.disks.into_keys();
         data.declared_dead

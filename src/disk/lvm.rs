@@ -55,6 +55,7 @@ pub(super) fn groups(
             is_partial: attributes.get(3..4)? == "p",
             is_on_drbd: false,
             sector_sizes: Vec::new(),
+            unread_disk: None,
         };
         Some((group, filled(more, 0)))
     })?;
@@ -67,8 +68,11 @@ pub(super) fn groups(
             continue;
         };
         group.is_on_drbd |= lies_on_drbd(system, &disk) || below_drbd.contains(&resolved(&disk));
-        let size = sector_size(system, &disk).filter(|it| !group.sector_sizes.contains(it));
-        group.sector_sizes.extend(size);
+        match sector_size(system, &disk) {
+            None => group.unread_disk = Some(disk),
+            Some(size) if !group.sector_sizes.contains(&size) => group.sector_sizes.push(size),
+            Some(_) => {}
+        }
     }
     Ok(groups.into_values().collect())
 }

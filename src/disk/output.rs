@@ -4,7 +4,7 @@ use super::steps::COPIES_FOLDER;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::disk::alike::remarks;
-use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview};
+use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview, without_config_on};
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
@@ -238,10 +238,14 @@ pub(super) fn history_details(job: &DiskJob) -> String {
 pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey) {
     let resource = &job.resource;
     if let DiskWork::Grow(size) = job.work {
+        let size = size_of_first_volume(job, survey).unwrap_or(size);
+        if !survey.is_in_use(job) {
+            return context.out(msg!("{} now has {}.", resource, size));
+        }
         return context.out(msg!(
             "{} now has {}. In the guest, grow the partition and the file system.",
             resource,
-            size_of_first_volume(job, survey).unwrap_or(size)
+            size
         ));
     }
     let mut good = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
@@ -307,6 +311,19 @@ pub(super) fn print_what_is_left(context: Context<'_>, plan: &DiskPlan, survey: 
 fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<Message> {
     let (from, to) = (&relocation.from.host, &relocation.to);
     let mut notes = Vec::new();
+    let is_set_up = missing_setup(job, survey).is_none() && !relocation.is_cleanup;
+    for domu in without_config_on(to, job, survey) {
+        let mut staying = job
+            .staying_sites()
+            .filter_map(|site| survey.find(&site.host));
+        if is_set_up && staying.all(|host| disks_left_to_move(domu, to, host).is_empty()) {
+            notes.push(msg!(
+                "Warning: {} has not got the config of {}, so it cannot take over yet.",
+                to,
+                domu
+            ));
+        }
+    }
     for domu in &job.domus {
         let staying = job
             .staying_sites()

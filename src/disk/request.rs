@@ -216,9 +216,14 @@ fn check_copy_is_current(
     host: &HostName,
     hosts: &DiskHosts<'_>,
 ) -> CommandResult<()> {
-    if examine_image(&copied.path, host, hosts).is_ok_and(|it| !it.is_same_as(copied)) {
+    let is_current = match examine_image(&copied.path, host, hosts) {
+        Ok(image) => image.is_same_as(copied),
+        // These are the words of `stat`, also from a host with 0.6.0.
+        Err(failure) => failure.text().english().contains("No such file"),
+    };
+    if !is_current {
         return Err(refused(msg!(
-            "{} has changed since it was copied. Choose another name for the new data, or move the image away to finish with the old.",
+            "{} may have changed since it was copied. Choose another name for the new data, or rename the image to finish with the old.",
             copied.path
         )));
     }

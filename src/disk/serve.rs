@@ -1,7 +1,7 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
-use super::trial::{self, DomuCpus, Trial};
+use super::trial::{self, Hardware, Trial};
 use super::{fill, image, inspect, old_hosts, rehearsal, resync_rate, steps, verify};
 use crate::core::disk::checks::check_no_job_clashes;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
@@ -19,7 +19,6 @@ use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
 use crate::{msg, standby};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -46,7 +45,7 @@ pub(super) enum DiskOrder {
     },
     /// Have LVM and `drbdadm` judge these steps, and change nothing.
     Rehearse(Box<DiskJob>, Vec<DiskStep>),
-    ReadCpus(BTreeSet<DomuName>),
+    ReadHardware(trial::Configs),
     /// Tell what these domUs would lack here.
     Try(Trial),
     Save(Vec<DiskJob>),
@@ -91,7 +90,7 @@ pub(super) enum DiskAnswer {
         #[serde(default)]
         version: Option<String>,
     },
-    Cpus(DomuCpus),
+    Hardware(Hardware),
     Obstacles(Vec<(DomuName, StoredMessage)>),
     Failed(StoredMessage),
 }
@@ -124,8 +123,8 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             let host = inspect::inspect(context, *with_domus, *with_records)?;
             return Ok(DiskAnswer::Host(Box::new(host)));
         }
-        DiskOrder::ReadCpus(domus) => {
-            return trial::cpus_here(context, domus).map(DiskAnswer::Cpus);
+        DiskOrder::ReadHardware(domus) => {
+            return trial::hardware_here(context, domus).map(DiskAnswer::Hardware);
         }
         DiskOrder::Try(domus) => return trial::try_here(context, domus).map(DiskAnswer::Obstacles),
         DiskOrder::ExamineImage(path) => {

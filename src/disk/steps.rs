@@ -96,7 +96,8 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             here.run("drbdadm", &["check-resize", job.resource.as_str()])
         }
         DiskStep::Resize => here.resize(&minor),
-        DiskStep::Verify => here.run("drbdadm", &["verify", job.resource.as_str()]),
+        // Otherwise DRBD goes on where an earlier verify was cut short.
+        DiskStep::Verify => here.run("drbdadm", &["verify", "--start=0", job.resource.as_str()]),
         DiskStep::NoteVerified => verify::watch_again(system, job, false),
         DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),
@@ -159,12 +160,12 @@ impl JobOnHost<'_> {
     }
 
     /// `drbdadm create-md` would need the volume in drbd.conf, where a boot could find it unfinished.
-    fn complete_volume(&self, volume: &VolumeName, minor: u32) -> Result<(), Message> {
+    fn complete_volume(&self, volume: &VolumeName, own_minor: u32) -> Result<(), Message> {
         fill::check_image_is_unchanged(self.system, self.job, &self.us)?;
         let new = volume.temporary(self.job.id);
         let version = drbd::major_version(self.system)?;
         let (minor, path, peers) = (
-            minor.to_string(),
+            own_minor.to_string(),
             new.path(),
             self.job.peer_count().to_string(),
         );
@@ -183,7 +184,10 @@ impl JobOnHost<'_> {
         }
         self.run("drbdmeta", &words)?;
         self.run("lvrename", &[&volume.group, &new.name, &volume.name])?;
-        // A new replica gets every block.
+        // A new replica gets every block, but two others may still differ.
+        if self.job.staying_sites().filter(|it| it.has_disks()).count() > 1 {
+            return growing_disks::keep_debt(self.system, &self.job.resource, own_minor);
+        }
         growing_disks::remove(self.system, &self.job.resource)
     }
 

@@ -4,6 +4,7 @@ use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
 use super::{output, unchanged};
 use crate::cli::disk::DiskConsent;
+use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::removal::{self, Removal};
@@ -28,6 +29,13 @@ pub(super) fn cancel(
         && survey.disks_called(name).is_empty()
     {
         return Err(unchanged(plan::unknown_disk(name, survey)));
+    }
+    if removals.is_empty() {
+        for job in survey.jobs() {
+            let cancel = OwnCommand::CancelDiskJob(&job.resource);
+            let cancel = cancel.as_fix_if(msg!("you mean the work on {}", job.resource));
+            hosts.context.out(cancel.to_message());
+        }
     }
     carry_out(hosts, &removals, consent)
 }

@@ -3,16 +3,19 @@
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
+use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
-use crate::core::disk::resync::VerifyLooks;
 use crate::core::disk::survey::Survey;
+use crate::core::drbd::layout::Site;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::host::observe::hostname;
 use crate::host::store::growing_disks;
 use crate::msg;
 use crate::system::System;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 /// DRBD's progress is in hundredths of a percent.
 const ALL_DONE: u64 = 10_000;
@@ -71,27 +74,47 @@ pub(super) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> CommandRe
     Ok(())
 }
 
-/// Begins a verify unless one runs, and waits for its end.
+/// Compares one replica with all others, and waits for the end.
 fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     let (context, resource) = (hosts.context, &job.resource);
-    let Some(site) = job.sites.iter().find(|site| site.has_disks()) else {
+    let Some(site) = hosts.survey.leading_site(job) else {
         return Ok(());
     };
-    let as_failure = |why| Failure::of_note(Exit::Failed, why);
-    if !hosts
-        .survey
-        .host(&site.host)
-        .map_err(as_failure)?
-        .is_verifying(resource)
-    {
+    let host = hosts.survey.host(&site.host).map_err(as_failure)?;
+    // The verify of an interrupted run is not made twice. One with only some peers is no proof.
+    let is_under_way = host.is_verifying_all_peers(resource);
+    if !is_under_way && hosts.survey.is_verifying(job) {
+        await_end(hosts, job, site)?;
+    }
+    let connections = hosts.survey.connections(job);
+    if !is_under_way {
         do_tasks(hosts, job, &[(site.host.clone(), DiskStep::Verify)]).map_err(cannot_compare)?;
     }
     context.out(msg!("Comparing the replicas of {} ...", resource));
     raise_resync_rate(hosts, job);
+    await_end(hosts, job, site)?;
+
+    // DRBD ends a verify without a trace when it loses a connection, and may soon have a new one.
+    let host = hosts.survey.host(&site.host).map_err(as_failure)?;
+    let replica = host.running_replica(resource).map_err(as_failure)?;
+    let are_in_sync = replica
+        .peers
+        .iter()
+        .all(|it| it.is_client() || it.is_in_sync());
+    if are_in_sync && replica.is_up_to_date() && hosts.survey.connections(job) == connections {
+        return Ok(());
+    }
+    Err(failed(msg!(
+        "The comparison of {} was cut short.",
+        resource
+    )))
+}
+
+fn await_end(hosts: &mut DiskHosts<'_>, job: &DiskJob, site: &Site) -> CommandResult<()> {
+    let (context, resource) = (hosts.context, &job.resource);
     let size = hosts.survey.device_size([site], site.volumes[0].number);
     let mut progress = DiskProgress::new(context, resource, msg!("verify"));
     let began = context.system.clock();
-    let mut looks = VerifyLooks::default();
     loop {
         fail_if_interrupted(context)?;
         hosts.refresh(&job.hosts(), false)?;
@@ -99,27 +122,59 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
         let Some(replica) = host.replica(resource).filter(|it| it.is_connected()) else {
             return Err(as_failure(host.state_as_obstacle(resource)));
         };
-        if !host.is_verifying(resource) {
-            let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
-            if volumes.all(|it| it.replication.is_established())
-                && looks.can_have_finished(context.system.clock())
-            {
-                return Ok(());
-            }
-            return Err(failed(msg!(
-                "The comparison of {} was cut short.",
-                resource
-            )));
+        if !hosts.survey.is_verifying(job) {
+            return Ok(());
         }
         let volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
         if let (Some(done), Some(size)) = (volumes.filter_map(|it| it.sync_progress).min(), size) {
             let done = u64::from(done).min(ALL_DONE);
-            let bytes_left = size.0 / ALL_DONE * (ALL_DONE - done);
-            looks.note(context.system.clock(), bytes_left);
-            progress.show(done, ALL_DONE, bytes_left);
+            progress.show(done, ALL_DONE, size.0 / ALL_DONE * (ALL_DONE - done));
         }
         context.sleep(pause_since(context, began));
     }
+}
+
+fn as_failure(why: Note) -> Failure {
+    Failure::of_note(Exit::Failed, why)
+}
+
+/// The TCP connections of each growing disk, by the id of its job.
+pub(super) fn connections(
+    system: &dyn System,
+    jobs: &[DiskJob],
+) -> BTreeMap<u32, BTreeSet<String>> {
+    let mut found: BTreeMap<u32, BTreeSet<String>> = BTreeMap::new();
+    for job in jobs
+        .iter()
+        .filter(|it| matches!(it.work, DiskWork::Grow(_)))
+    {
+        let ports = Vec::from_iter(job.sites.iter().map(|site| site.address.port()));
+        for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
+            let table = system.read(Path::new(path)).unwrap_or_default();
+            let own = established(&String::from_utf8_lossy(&table), &ports);
+            found.entry(job.id).or_default().extend(own);
+        }
+    }
+    found
+}
+
+/// Both ends of each connection in the kernel's table that has one of these ports.
+fn established(table: &str, ports: &[u16]) -> Vec<String> {
+    const ESTABLISHED: &str = "01";
+    let has_port = |end: &str| {
+        ports
+            .iter()
+            .any(|port| end.ends_with(&format!(":{port:04X}")))
+    };
+    let mut connections = Vec::new();
+    for line in table.lines() {
+        if let [_, own, other, ESTABLISHED, ..] = Vec::from_iter(line.split_whitespace())[..]
+            && (has_port(own) || has_port(other))
+        {
+            connections.push(format!("{own} {other}"));
+        }
+    }
+    connections
 }
 
 fn cannot_compare(failure: Failure) -> Failure {

@@ -6,15 +6,17 @@ use super::progress::DiskProgress;
 use super::serve::DiskOrder;
 use super::{output, refused, unchanged, verify};
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
-use crate::core::disk::next_step;
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
+use crate::core::disk::{cancel, next_step};
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::history::Operation;
 use crate::core::names::{HostName, has_host};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
+use std::slice;
 use std::time::Duration;
 
 /// How long DRBD may take to connect, or a migration to end.
@@ -82,7 +84,14 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
                 failure.text(),
                 job.resource
             );
-            return Err(failed(text).with_advice(again));
+            let mut advice = vec![again];
+            // After a failed step the survey is out of date, but `cancel` looks again.
+            let is_held_up = next_step(job, &hosts.survey).is_err();
+            if is_held_up && cancel::plan(|it| it.id == job.id, &hosts.survey).is_ok() {
+                let cancel = OwnCommand::CancelDiskJob(&job.resource);
+                advice.push(cancel.as_fix_if(msg!("it is no longer wanted")));
+            }
+            return Err(Failure::of_note(Exit::Failed, Note::new(text, advice)));
         }
         output::print_result(hosts.context, job, &hosts.survey);
     }
@@ -222,12 +231,17 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
                 last_progress = system.clock();
                 continue;
             }
-            Ok(NextStep::SendLists) => {
+            Ok(NextStep::SendLists(standby)) => {
                 for site in job.staying_sites() {
                     let order = DiskOrder::SendLists;
                     hosts.order(&site.host, &order).map_err(failed)?;
                 }
-                hosts.survey.run_notes.sent_lists.insert(job.id);
+                hosts
+                    .survey
+                    .run_notes
+                    .sent_lists
+                    .insert((job.id, standby.clone()));
+                hosts.refresh(slice::from_ref(&standby), true)?;
                 continue;
             }
             Ok(NextStep::Resync { kib_left, percent }) => {

@@ -3,11 +3,14 @@
 
 use super::cluster_checks;
 use super::silence;
+use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::exit::CommandResult;
 use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{Domu, Fleet, NoAnswerKind};
 use crate::core::inventory::InventoryScope;
+use crate::core::login::key_lines::KeyRights;
 use crate::core::message::Message;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
@@ -19,6 +22,8 @@ use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::msg;
+use crate::peer::ssh;
 use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::{self, StartCheck};
 use crate::system::System;
@@ -149,12 +154,45 @@ fn ask_hosts_and_plan(
             named_dead: &job.dead,
         });
         match decision.map_err(|refusal| refusal.failure(name, &job.dead))? {
-            FailoverDecision::Start(plan) => return Ok((plan, fleet)),
+            FailoverDecision::Start(plan) => {
+                if !plan.dead_peer_resources.is_empty() && !job.is_unattended() {
+                    check_is_not_retired(context.system, &fleet).map_err(|why| {
+                        FailoverRefusal::NotPermitted(why).failure(name, &job.dead)
+                    })?;
+                }
+                return Ok((plan, fleet));
+            }
             FailoverDecision::AskWitnesses(dead) => {
                 fleet::ask_witnesses(context.system, &mut fleet, &dead);
             }
         }
     }
+}
+
+/// A host that was retired while it was dead is never told. All it can see is that the hosts whose
+/// keys it takes no longer take its own.
+fn check_is_not_retired(system: &dyn System, fleet: &Fleet) -> Result<(), Note> {
+    if !fleet.witnesses().is_empty() {
+        return Ok(());
+    }
+    for asked in fleet.others.iter().chain(&fleet.unrelated_hosts) {
+        let is_denied = asked
+            .answer
+            .as_ref()
+            .is_err_and(|it| it.kind == NoAnswerKind::KeyDenied);
+        if is_denied && ssh::rights_of_peer(system, &asked.host) == Some(KeyRights::Fleet) {
+            let what = msg!(
+                "{} denies the key of this host, as after a retirement, and may have the disks by now",
+                asked.host
+            );
+            let setup = OwnCommand::Setup(asked.host.as_str());
+            return Err(Note::new(
+                what,
+                [setup.as_fix_if(msg!("this host is still in the fleet"))],
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Gathers what this host shows of the domU, and asks the same of its peers. Those that are named

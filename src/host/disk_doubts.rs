@@ -8,16 +8,18 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::{DomuName, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
-use crate::core::storage::{DiskKind, DiskSnapshot, MappingFault, all_resources_of};
+use crate::core::storage::{
+    DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
+};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::domu_notes;
+use crate::host::store::{domu_notes, growing_disks};
 use crate::system::System;
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
@@ -81,8 +83,7 @@ pub(crate) fn old_data_doubt_of(
     if let Some(record) = old_copies::find(system, replica, file) {
         return Some(DiskDoubt::OldCopy(record));
     }
-    // Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
-    let noted_here = domu_notes::read(system, domu).unwrap_or_default().abandoned;
+    let noted_here = domu_notes::abandoned_data(system, domu);
     let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());
     let noted = unique(noted_here.iter().chain(noted_elsewhere).cloned());
     let old = match generations::find_abandoned_data(system, replica, file, &noted) {
@@ -110,4 +111,64 @@ pub(super) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: 
             domu_notes::save_reported_abandoned_data(system, domu, old);
         }
     }
+}
+
+/// Finds the disks that may differ from the replica to which the guest has last written.
+pub(super) fn unverified_disks(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    others: &[&DomuSnapshot],
+) -> Vec<DiskDoubt> {
+    let mut found = Vec::new();
+    for name in own_resources_of(&planned.disks) {
+        let mut theirs = others.iter().filter_map(|there| there.replica(name));
+        let is_owed = growing_disks::owed_verify(system, name).is_some()
+            || theirs.any(|it| it.owed_verify.is_some());
+        // With more replicas, marks have other causes too, which the gate tells apart.
+        let replica = host_state.drbd.kernel_replica(name);
+        let differs =
+            replica.is_some_and(|it| matches!(&it.peers[..], [only] if only.differing_kib() > 0));
+        if (is_owed || differs) && !has_last_run_here(system, host_state, &planned.domu, name) {
+            found.push(DiskDoubt::Unverified(name.clone()));
+        }
+    }
+    found
+}
+
+fn has_last_run_here(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+    disk: &ResourceName,
+) -> bool {
+    let record = host_state.own_list(system).current_record(domu);
+    record.is_some_and(|it| it.resources_in_use.contains(disk))
+}
+
+/// What the lists of the hosts without an answer have against a start on this standby.
+pub(super) fn of_silent_keepers(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    silent: &[HostName],
+) -> Vec<DiskDoubt> {
+    let drbd = &host_state.drbd;
+    let resources = Vec::from_iter(all_resources_of(&planned.disks).into_iter().cloned());
+    let mut found = Vec::new();
+    for list in host_state.received_lists(system) {
+        if has_host(silent, list.0) {
+            let replicas = drbd
+                .replicas
+                .iter()
+                .map(|it| (it, drbd.configured_resource(&it.resource)));
+            found.extend(DiskDoubt::by_list_of_silent_host(
+                list,
+                &planned.domu,
+                &resources,
+                replicas,
+            ));
+        }
+    }
+    found
 }

@@ -131,12 +131,28 @@ impl<'a> WantedStart<'a> {
         if is_down_here {
             let other_hosts = Vec::from_iter(&answers.snapshots);
             doubts = disk_doubts::old_data_doubts(system, host_state, self.planned, &other_hosts);
+            doubts.extend(disk_doubts::unverified_disks(
+                system,
+                host_state,
+                self.planned,
+                &other_hosts,
+            ));
         }
         // The other kind, in a failover, is a config that may be out of date. If this host has
         // taken the domU over before, its config is newer than the lists that would suggest so.
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
         if self.cause.is_failover() && !placement.is_taken_over() {
             doubts.extend(self.other_volume_doubt(system, host_state));
+        }
+        let is_standby = !placement.is_own_or_visitor() && !placement.is_taken_over();
+        if is_standby && (self.cause == StartCause::Operator || self.cause.is_automatic()) {
+            let silent = &answers.unanswered_hosts;
+            doubts.extend(disk_doubts::of_silent_keepers(
+                system,
+                host_state,
+                self.planned,
+                silent,
+            ));
         }
         // `failover ALL` starts what a boot would, so it must not start a clone either.
         if self.cause == StartCause::FailoverAll {

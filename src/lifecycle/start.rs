@@ -17,8 +17,8 @@ use crate::core::start::StartCause;
 use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
-use crate::host::placement;
 use crate::host::store::domu_lists;
+use crate::host::{old_copies, placement};
 use crate::lifecycle::LockedDomu;
 use crate::lifecycle::marks::{self, MarkingCommand};
 use crate::standby;
@@ -48,7 +48,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     }
     if let Some(host) = rebooting_or_running_elsewhere(&domu) {
         context.out(msg!("{} is already running on {}.", name, host));
-        if domu.runs_on_other_disks() {
+        let old_copies = old_copies::in_inventory(context.system, &fleet.here);
+        let has_moved = old_copies
+            .iter()
+            .any(|it| domu.here().disk(&it.resource).is_some());
+        if domu.runs_on_other_disks() && !has_moved {
             context.warn(msg!(
                 "Warning: its config here has other disks. If that is another domU, it was not started, and needs a name of its own."
             ));

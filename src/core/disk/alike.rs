@@ -17,13 +17,25 @@ pub(super) fn check_groups(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
             continue;
         }
         for (number, name) in volumes_of(site) {
-            if host.group(&name.group)?.is_on_drbd {
+            let group = host.group(&name.group)?;
+            if group.is_on_drbd {
                 return Err(msg!(
                     "The volume group {} on {} lies on DRBD, so it cannot hold a replica.",
                     name.group,
                     site.host
                 )
                 .into());
+            }
+            if let Some(disk) = &group.unread_disk {
+                let what = msg!(
+                    "The sector size of {} on {} cannot be read.",
+                    disk,
+                    site.host
+                );
+                return Err(Note::new(
+                    what,
+                    [Advice::See("pvs".to_string()).on(&site.host)],
+                ));
             }
             check_sectors(job, site, number, &name.group, survey)?;
         }

@@ -3,6 +3,7 @@
 use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
+use super::relocate::permit;
 use super::removal::{Removal, check_is_unused};
 use super::survey::Survey;
 use super::volume::VolumeName;
@@ -114,8 +115,14 @@ fn take_back_move(
     survey: &Survey,
 ) -> Result<(), Note> {
     let (resource, from, to) = (&job.resource, &relocation.from.host, &relocation.to);
+    let old = survey.find(from);
+    // A staying host changes nothing before the old one has left.
+    let is_untouched = old.is_some_and(|it| it.own_layout(resource).is_some())
+        && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
     for site in job.staying_sites() {
-        survey.host(&site.host)?;
+        if !(is_untouched && survey.counts_as_dead(&site.host)) {
+            survey.host(&site.host)?;
+        }
     }
     if has_given_up(job, from, survey) {
         let onward = OwnCommand::MoveDisk {
@@ -128,10 +135,33 @@ fn take_back_move(
             [onward.as_fix_if(msg!("the replica is to go back"))],
         ));
     }
-    let old = survey.find(from);
+    for host in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
+        // The move may have made it so.
+        for domu in job
+            .domus
+            .iter()
+            .filter(|it| host.domu(it).is_some_and(|it| it.is_home()))
+        {
+            removal.headline = msg!(
+                "{}\n  {} remains the home of {}.",
+                removal.headline,
+                host.host,
+                domu
+            );
+        }
+    }
     if old.is_some_and(|it| it.own_layout(resource).is_none()) {
+        // Only the job tells that the old volumes may be the last whole copy.
+        permit(job, from, survey)
+            .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
         let rebuild = format!("xen-migrate disk rebuild {resource} --on {from}");
         removal.advice.push(Advice::Then(rebuild));
+        removal.headline = msg!(
+            "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
+            removal.headline,
+            from,
+            resource
+        );
     }
     leave_new_volumes(job, removal, survey)
 }

@@ -4,8 +4,8 @@ use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskTask, Relocation};
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::advice::Note;
+use crate::core::command::OwnCommand;
 use crate::core::lifecycle::events::replica_move::{DomuHost, MoveWrite, MoveWrites, ReplicaMove};
-use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::msg;
@@ -89,22 +89,40 @@ pub(super) fn check_can_part(
 fn tasks_before(event: &ReplicaMove<'_>, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
     let writes = check_home_has_disks(event, survey)
         .and_then(|()| event.writes_before())
-        .map_err(|why| msg!("{} cannot get another home: {}", event.domu, why))?;
+        .map_err(|why| {
+            Note::new(
+                msg!("{} cannot get another home: {}", event.domu, why.what),
+                why.advice,
+            )
+        })?;
     let tasks = writes.into_iter();
     tasks.map(|it| task_for(event.domu, it, survey)).collect()
 }
 
-fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), Message> {
+fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), Note> {
     let Some(home) = event.new_home().and_then(|it| survey.find(it.name)) else {
         return Ok(());
     };
     let former = event.former.filter(|_| !event.is_cleanup);
     let config = former.and_then(|it| it.records.config.as_ref());
     let mut needed = config.into_iter().flat_map(|it| &it.resources);
-    match needed.find(|name| home.own_layout(name).is_none()) {
-        Some(name) => Err(msg!("DRBD {} has no disk on {}", name, home.host)),
-        None => Ok(()),
-    }
+    let Some(name) = needed.find(|name| home.own_layout(name).is_none()) else {
+        return Ok(());
+    };
+    let layout = survey.find(event.from).and_then(|it| it.own_layout(name));
+    let standby = layout.and_then(|it| it.sites_with_disks().find(|it| it.host != *event.from));
+    let together = standby.map(|site| {
+        let command = OwnCommand::MoveDisk {
+            name: name.as_str(),
+            from: &site.host,
+            to: Some(&home.host),
+        };
+        command.as_fix_if(msg!("{} is to be its standby", home.host))
+    });
+    Err(Note::new(
+        msg!("DRBD {} has no disk on {}", name, home.host),
+        together,
+    ))
 }
 
 fn task_for(
@@ -278,4 +296,17 @@ pub(crate) fn disks_left_to_move<'a>(
     let mut names = host.resources_of(domu);
     names.retain(|name| host.own_layout(name).is_some_and(|it| !it.has_host(to)));
     names
+}
+
+/// The domUs of the job of which a host is seen to have no config.
+pub(crate) fn without_config_on<'a>(
+    host: &HostName,
+    job: &'a DiskJob,
+    survey: &Survey,
+) -> Vec<&'a DomuName> {
+    let lacks_config = |domu: &&DomuName| {
+        let there = survey.find(host).and_then(|it| it.domu(domu));
+        there.is_some_and(|it| it.records.config.is_none())
+    };
+    job.domus.iter().filter(lacks_config).collect()
 }

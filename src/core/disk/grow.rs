@@ -4,15 +4,15 @@
 //! only by their note of the volume's earlier size. So that note is refreshed before a volume is
 //! extended and after the resize, and never in between.
 
-use super::choose::prefer;
 use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::new_replica::{await_resync, check_adjust, demotions};
+use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use super::volume::LvmVolume;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::size::{MIB, Size};
 use crate::core::snapshot::verify_is_owed;
 use crate::msg;
@@ -67,7 +67,8 @@ pub(super) fn check_new_job(job: &DiskJob, size: Size, survey: &Survey) -> Resul
     if !survey.owes_verify(job) {
         check_can_begin(job, survey)?;
     }
-    check_gets_no_more(job, size, survey)
+    check_gets_no_more(job, size, survey)?;
+    check_volumes(job, size, survey)
 }
 
 /// DRBD takes all of its smallest volume, and never gives it back.
@@ -122,9 +123,7 @@ pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<Ne
     if !survey.owes_verify(job) && !survey.run_notes.presumed_verifies.contains(&job.id) {
         return next_step_to_grow(job, size, survey);
     }
-    // The verify of an interrupted run is not made twice.
-    let mut hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
-    if hosts.any(|host| host.is_verifying(&job.resource)) {
+    if survey.is_verifying(job) {
         return Ok(NextStep::Verify);
     }
     Ok(match next_step_to_grow(job, size, survey)? {
@@ -144,26 +143,41 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
     }
     let resync = await_resync(job, &job.sites, survey)?;
     let has_grown = |site: &Site| survey.device_size([site], site.volumes[0].number) >= Some(size);
-    let mut with_disks = Vec::from_iter(job.sites.iter().filter(|site| site.has_disks()));
-    if resync != NextStep::Done || with_disks.iter().copied().all(has_grown) {
+    let mut with_disks = job.sites.iter().filter(|site| site.has_disks());
+    if resync != NextStep::Done || with_disks.all(has_grown) {
         return Ok(resync);
     }
 
     check_can_begin(job, survey)?;
+    check_volumes(job, size, survey)?;
     let mut tasks = extend_tasks(job, size, survey)?;
-    let is_primary = |replica: &Replica| replica.role == Role::Primary;
-    prefer(&mut with_disks, |site| {
-        survey
-            .find(&site.host)
-            .and_then(|host| host.replica(&job.resource))
-            .is_some_and(is_primary)
-    });
-    tasks.extend(
-        with_disks
-            .first()
-            .map(|site| (site.host.clone(), DiskStep::Resize)),
-    );
+    let leader = survey.leading_site(job);
+    tasks.extend(leader.map(|site| (site.host.clone(), DiskStep::Resize)));
     Ok(NextStep::Do(tasks))
+}
+
+/// Checks that LVM can extend each volume, and that a thin pool can take what DRBD will write.
+pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let growing = GrowingVolume::find(site, survey)?;
+        let (volume, wanted) = (growing.volume, growing.size_for(size)?);
+        if volume.has_snapshot && volume.size < wanted {
+            let what = msg!(
+                "{} on {} has a snapshot, so LVM cannot extend it. Try again after the backup.",
+                volume.name,
+                site.host
+            );
+            let see = Advice::See(format!("lvs {}", volume.name.group));
+            return Err(Note::new(what, [see.on(&site.host)]));
+        }
+        let present = survey.device_size(&job.sites, site.volumes[0].number);
+        if volume.is_thin
+            && let Some(present) = present.filter(|it| *it < size)
+        {
+            check_pool(growing.host, volume, wanted.0 - present.0)?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn extend_tasks(
@@ -177,15 +191,6 @@ pub(super) fn extend_tasks(
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
         if volume.size >= wanted {
             continue;
-        }
-        if volume.has_snapshot {
-            let what = msg!(
-                "{} on {} has a snapshot, so LVM cannot extend it. Try again after the backup.",
-                volume.name,
-                site.host
-            );
-            let see = Advice::See(format!("lvs {}", volume.name.group));
-            return Err(Note::new(what, [see.on(&site.host)]));
         }
         // A larger volume may have been extended by hand, or by a job that was given up.
         let device = survey.device_size([site], site.volumes[0].number);

@@ -53,7 +53,7 @@ pub(crate) struct AddedDisk {
 pub(crate) struct DiskImage {
     pub path: String,
     pub size: Size,
-    /// The time of a file's last change, or the uuid of a volume. 0.6.0 has none.
+    /// The time of a file's last change, or the uuid and the writes of a volume. 0.6.0 has none.
     #[serde(default)]
     pub version: Option<String>,
 }
@@ -87,8 +87,8 @@ pub(crate) enum NextStep {
         kib_left: u64,
         percent: u8,
     },
-    /// The staying hosts send their lists of domUs, so that a new standby gets the configs.
-    SendLists,
+    /// The staying hosts send their lists of domUs, so that this standby gets the configs.
+    SendLists(HostName),
     /// Compare the replicas, or wait for the comparison that runs.
     Verify,
     Done,

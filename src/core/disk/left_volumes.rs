@@ -167,6 +167,7 @@ impl<'a> Origin<'a> {
             keepers: self.hosts.clone(),
             domus: &[],
             is_written_off: true,
+            is_given_up: true,
         };
         let mut jobs = survey.jobs().into_iter();
         may_give_up(&copy, survey).is_ok()

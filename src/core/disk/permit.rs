@@ -8,7 +8,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::former_replica::last_move_number;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 
 /// Another host has a whole copy, and nothing that the operator wants is only in this one.
@@ -28,6 +28,8 @@ impl GiveUpPermit {
 pub(super) enum Doubt {
     NoOtherCopy,
     MayBeNewer,
+    /// A verify is owed, or has found differences.
+    MayDiffer,
 }
 
 /// The copy that is to be given up.
@@ -37,8 +39,10 @@ pub(super) struct DiskCopy<'a> {
     /// The hosts that have the disk without it.
     pub keepers: Vec<&'a HostName>,
     pub domus: &'a [DomuName],
-    /// It has been given up, or the operator has accepted the loss of what only it has.
+    /// The operator has accepted the loss of what only it has, or it has left DRBD.
     pub is_written_off: bool,
+    /// A keeper has turned away from it, with a permit for the data that it had then.
+    pub is_given_up: bool,
 }
 
 impl<'a> DiskCopy<'a> {
@@ -49,38 +53,47 @@ impl<'a> DiskCopy<'a> {
             host,
             keepers: job.staying_sites().map(|site| &site.host).collect(),
             domus: &job.domus,
-            is_written_off: job.accepts_old_data() || has_given_up(job, host, survey),
+            is_written_off: job.accepts_old_data(),
+            is_given_up: has_given_up(job, host, survey),
         }
     }
 
     pub(super) fn refusal(&self, doubt: Doubt, command: &str) -> Note {
         let (resource, host) = (self.resource, self.host);
-        match doubt {
+        let what = match doubt {
             Doubt::NoOtherCopy => {
-                msg!("No other host has an UpToDate copy of {}.", resource).into()
+                return msg!("No other host has an UpToDate copy of {}.", resource).into();
             }
-            Doubt::MayBeNewer => Note::new(
-                msg!(
-                    "{} is not connected to {}, which may have newer data.",
-                    resource,
-                    host
-                ),
-                [Advice::If(
-                    msg!("what only {} has may be lost", host),
-                    format!("{command} --accept-old-data"),
-                )],
+            Doubt::MayBeNewer => msg!(
+                "{} is not connected to {}, which may have newer data.",
+                resource,
+                host
             ),
-        }
+            Doubt::MayDiffer => msg!(
+                "The replicas of {} may differ, and {} may have the sound one.",
+                resource,
+                host
+            ),
+        };
+        let consent = Advice::If(
+            msg!("what only {} has may be lost", host),
+            format!("{command} --accept-old-data"),
+        );
+        Note::new(what, [consent])
     }
 }
 
 /// Whether a staying host has turned away from `host` for good.
 pub(super) fn has_given_up(job: &DiskJob, host: &HostName, survey: &Survey) -> bool {
     let earlier = last_move_number(&job.former_replicas, &job.resource);
+    let is_back = survey
+        .find(host)
+        .is_some_and(|it| it.own_layout(&job.resource).is_some());
     let mut staying = job.staying_sites().filter_map(|it| survey.find(&it.host));
     staying.any(|it| {
         let layout = it.own_layout(&job.resource);
-        let record = it.former_replica(&job.resource, host);
+        // While drbd.conf names a host that is back, the two can connect again.
+        let record = it.former_replica(&job.resource, host).filter(|_| !is_back);
         layout.is_some_and(|it| !it.has_host(host))
             || record.is_some_and(|it| it.move_number > earlier)
     })
@@ -95,8 +108,14 @@ pub(super) fn may_give_up(copy: &DiskCopy<'_>, survey: &Survey) -> Result<GiveUp
     if whole.is_empty() {
         return Err(Doubt::NoOtherCopy);
     }
+    if copy.is_written_off {
+        return Ok(GiveUpPermit(()));
+    }
+    if let Some(leaving) = survey.find(copy.host) {
+        check_has_nothing_of_its_own(copy, leaving, &whole)?;
+    }
     let is_dead = survey.counts_as_dead(copy.host);
-    let has_nothing_newer = copy.is_written_off
+    let has_nothing_newer = copy.is_given_up
         || survey.find(copy.host).is_some_and(|it| is_behind(copy, it))
         || whole
             .iter()
@@ -106,6 +125,45 @@ pub(super) fn may_give_up(copy: &DiskCopy<'_>, survey: &Survey) -> Result<GiveUp
     } else {
         Err(Doubt::MayBeNewer)
     }
+}
+
+/// Looks at the leaving host for data of which the state of the `keepers` tells nothing.
+fn check_has_nothing_of_its_own(
+    copy: &DiskCopy<'_>,
+    leaving: &HostDisks,
+    keepers: &[(&HostDisks, &Replica)],
+) -> Result<(), Doubt> {
+    let name = copy.resource;
+    let links = leaving.links(name);
+    let is_whole = leaving.replica(name).is_some_and(Replica::may_be_newest);
+    for (keeper, replica) in keepers {
+        let Some(link) = links.iter().find(|link| link.leads_to(&keeper.host)) else {
+            continue;
+        };
+        let has_marks = is_whole && link.peer.is_some_and(|peer| peer.out_of_sync_kib() > 0);
+        if link.is_connected() {
+            let is_owed =
+                leaving.owed_verifies.contains(name) || keeper.owed_verifies.contains(name);
+            let may_lack_writes = is_whole && is_owed && replica.role != Role::Primary;
+            if keepers.len() == 1 && (has_marks || may_lack_writes) {
+                return Err(Doubt::MayDiffer);
+            }
+            continue;
+        }
+        let mut abandoned = leaving.data_of_disks.iter().flat_map(|it| &it.abandoned);
+        let has_failed_over =
+            abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host));
+        let is_split = has_marks && (link.is_standalone() || replica.is_standalone());
+        let has_own_writes = if copy.is_given_up {
+            has_failed_over
+        } else {
+            is_split
+        };
+        if has_own_writes {
+            return Err(Doubt::MayBeNewer);
+        }
+    }
+    Ok(())
 }
 
 /// Whether the leaving host says itself that its copy does not count.
@@ -138,7 +196,10 @@ fn is_ahead(copy: &DiskCopy<'_>, keeper: &HostDisks, replica: &Replica, is_dead:
         return true;
     }
     // A failover covers no disk without a domU. If it has left out a domU, that was meant.
-    let is_unused_there =
-        is_dead && copy.domus.is_empty() && link.is_some_and(DrbdLink::is_trying_to_connect);
+    let is_unused_there = is_dead
+        && copy.domus.is_empty()
+        && has_host(&data.hosts_with_lists, copy.host)
+        && !data.last_primaries.contains_key(copy.resource)
+        && link.is_some_and(DrbdLink::is_trying_to_connect);
     is_current && (is_unused_there || link.is_some_and(DrbdLink::is_outdated))
 }

@@ -118,11 +118,25 @@ impl<'a> DiskPlanner<'a> {
             }
             let others = self.all_jobs();
             target::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
+            // A host that has not left may have newer data than when the operator agreed.
+            if let DiskWork::Move(relocation) = &mut job.work {
+                let old = self.survey.find(&relocation.from.host);
+                relocation.accepts_old_data &=
+                    old.is_none_or(|it| it.own_layout(&job.resource).is_none());
+            }
             self.add_consent(&mut job);
             job.run = self.run;
             job.is_watched = true;
             check_hosts_answer(&job, self.survey)?;
             check_groups(&job, self.survey).map_err(refusal)?;
+            if let DiskWork::Grow(size) = job.work {
+                grow::check_volumes(&job, size, self.survey).map_err(refusal)?;
+            }
+            if let Some(old) = job.leaving_site()
+                && relocate::needs_consent(&job, &old.host, self.survey)
+            {
+                relocate::permit(&job, &old.host, self.survey).map_err(refusal)?;
+            }
             // What is in the way now may pass, as after a boot. The run waits for that.
             self.plan.jobs.push(PlannedJob {
                 is_resumed: true,

@@ -13,9 +13,10 @@ use super::new_replica::{
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::{Replica, Role};
-use crate::core::names::{HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// A job, and how far the hosts show it to be.
@@ -31,9 +32,10 @@ struct Move<'a> {
 /// [`NextStep::Done`] means that the phase is over.
 type Phase = fn(&Move<'_>) -> Result<NextStep, Note>;
 
-const PHASES: [Phase; 9] = [
+const PHASES: [Phase; 10] = [
     make_volumes,
     follow_with_home,
+    brief_old_host,
     leave_old_host,
     switch_files,
     connect,
@@ -85,6 +87,27 @@ fn follow_with_home(work: &Move<'_>) -> Result<NextStep, Note> {
         work.survey.check_domus_are_at_rest(work.job)?;
     }
     do_all(tasks)
+}
+
+/// A former home has given up its configs, and is the only standby until it leaves.
+fn brief_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    let (job, survey) = (work.job, work.survey);
+    let is_standby =
+        !work.relocation.is_cleanup && work.conf_changes.iter().any(|(host, _)| host == work.from);
+    if is_standby
+        && !has_sent_lists(work, work.from)
+        && !domus::without_config_on(work.from, job, survey).is_empty()
+    {
+        return Ok(NextStep::SendLists(work.from.clone()));
+    }
+    Ok(NextStep::Done)
+}
+
+fn has_sent_lists(work: &Move<'_>, to: &HostName) -> bool {
+    work.survey
+        .run_notes
+        .sent_lists
+        .contains(&(work.job.id, to.clone()))
 }
 
 /// It leaves in good order, so DRBD marks it as Outdated and no write waits for a fence.
@@ -165,12 +188,12 @@ fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
 /// the resync ends, so this does not wait for that.
 fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
     let marks = domus::new_host_tasks(work.job, work.relocation, work.survey);
-    if !marks.is_empty() || work.survey.run_notes.sent_lists.contains(&work.job.id) {
+    if !marks.is_empty() || has_sent_lists(work, &work.relocation.to) {
         return do_all(marks);
     }
     // Lists go only to a host that is connected.
     resync(work)?;
-    Ok(NextStep::SendLists)
+    Ok(NextStep::SendLists(work.relocation.to.clone()))
 }
 
 fn resync(work: &Move<'_>) -> Result<NextStep, Note> {
@@ -182,14 +205,19 @@ fn release_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
     do_all(domus::release_tasks(work.job, work.relocation, work.survey))
 }
 
-fn permit(job: &DiskJob, from: &HostName, survey: &Survey) -> Result<GiveUpPermit, Note> {
+pub(super) fn permit(
+    job: &DiskJob,
+    from: &HostName,
+    survey: &Survey,
+) -> Result<GiveUpPermit, Note> {
     let copy = DiskCopy::leaving(job, from, survey);
     may_give_up(&copy, survey).map_err(|doubt| copy.refusal(doubt, &job.command))
 }
 
 /// Whether the move can go on only with `--accept-old-data`.
 pub(super) fn needs_consent(job: &DiskJob, from: &HostName, survey: &Survey) -> bool {
-    may_give_up(&DiskCopy::leaving(job, from, survey), survey).err() == Some(Doubt::MayBeNewer)
+    may_give_up(&DiskCopy::leaving(job, from, survey), survey)
+        .is_err_and(|it| it != Doubt::NoOtherCopy)
 }
 
 pub(super) fn check_can_begin(
@@ -208,15 +236,35 @@ fn check_can_leave(
 ) -> Result<GiveUpPermit, Note> {
     let (resource, from) = (&job.resource, &relocation.from.host);
     let in_use = || {
-        msg!(
+        let what = msg!(
             "{} is in use on {}. Only the replica of a standby can move.",
             resource,
             from
-        )
+        );
+        let runs_there = |domu: &&DomuName| {
+            let there = survey.find(from).and_then(|it| it.domu(domu));
+            there.is_some_and(|it| it.records.has_domain)
+        };
+        let standby = job.staying_sites().find(|site| site.has_disks());
+        let migration = job
+            .domus
+            .iter()
+            .find(runs_there)
+            .zip(standby)
+            .map(|(domu, site)| {
+                let migrate = OwnCommand::Migrate {
+                    domu,
+                    to: &site.host,
+                };
+                migrate
+                    .as_fix_if(msg!("{} should run on {}", domu, site.host))
+                    .on(from)
+            });
+        Note::new(what, migration)
     };
     let leaving = survey.find(from).and_then(|host| host.replica(resource));
     if leaving.is_some_and(|it| it.role == Role::Primary) {
-        return Err(in_use().into());
+        return Err(in_use());
     }
     // A source that has booted without its dead peer is only Consistent.
     match survey.find(from) {
@@ -235,7 +283,7 @@ fn check_can_leave(
         }
         let links = host.links(resource);
         if links.iter().any(|it| it.leads_to(from) && it.is_primary()) {
-            return Err(in_use().into());
+            return Err(in_use());
         }
     }
     permit(job, from, survey)

@@ -171,6 +171,18 @@ pub(super) fn check_is_unused(
         if is_primary && !host.left_promoted.contains(name) {
             return Err(msg!("{} is in use on {}.", name, host.host).into());
         }
+        let last = host
+            .data_of_disks
+            .as_ref()
+            .and_then(|it| it.last_primaries.get(name));
+        if let Some(last) = last.filter(|it| survey.find(&it.host).is_none()) {
+            let what = msg!(
+                "{} was in use on {}, which does not answer.",
+                name,
+                last.host
+            );
+            return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
+        }
     }
     let mut copies = Vec::new();
     for host in &hosts {

@@ -56,37 +56,6 @@ impl Pace {
     }
 }
 
-/// How far a verify was at the first and at the last look. DRBD ends it without a trace when it loses
-/// the connection, and may have connected again before the next look.
-#[derive(Default)]
-pub(crate) struct VerifyLooks {
-    first: Option<(Duration, u64)>,
-    last: Option<(Duration, u64)>,
-}
-
-impl VerifyLooks {
-    /// The pace of a verify is low in its first seconds.
-    const RAMP_UP: Duration = Duration::from_secs(10);
-    const GREATEST_SPEEDUP: u64 = 4;
-
-    pub(crate) fn note(&mut self, now: Duration, bytes_left: u64) {
-        self.first.get_or_insert((now, bytes_left));
-        self.last = Some((now, bytes_left));
-    }
-
-    pub(crate) fn can_have_finished(&self, now: Duration) -> bool {
-        let Some(((began, at_first), (then, left))) = self.first.zip(self.last) else {
-            return true;
-        };
-        if then - began < Self::RAMP_UP {
-            return true;
-        }
-        let allowed = (now - then).as_secs().max(1) * Self::GREATEST_SPEEDUP;
-        let pace = Pace::between(at_first, left, then - began);
-        pace.is_none_or(|pace| pace.seconds_left <= allowed)
-    }
-}
-
 impl ToMessage for Pace {
     fn to_message(&self) -> Message {
         let (minutes, seconds) = (self.seconds_left / 60, self.seconds_left % 60);

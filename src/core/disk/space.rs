@@ -3,7 +3,7 @@
 
 use super::job::{DiskStep, DiskTask};
 use super::survey::{HostDisks, Survey};
-use super::volume::VolumeName;
+use super::volume::{LvmVolume, VolumeName};
 use crate::core::advice::{Advice, Note};
 use crate::core::names::HostName;
 use crate::core::size::Size;
@@ -17,15 +17,10 @@ pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Not
         let (name, more) = match step {
             DiskStep::CreateVolume(name, size) => (name, size.0),
             DiskStep::ExtendVolume(name, size) => {
-                let Some(volume) = disks.volume(name) else {
+                let Some(volume) = disks.volume(name).filter(|it| !it.is_thin) else {
                     continue;
                 };
-                let more = size.0 - volume.size.0;
-                if volume.is_thin {
-                    check_pool(disks, name, volume.pool.as_deref(), more)?;
-                    continue;
-                }
-                (name, more)
+                (name, size.0 - volume.size.0)
             }
             _ => continue,
         };
@@ -49,14 +44,9 @@ pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Not
 }
 
 /// The resync writes all of the new part. A full pool fails the writes of every guest in it.
-fn check_pool(
-    host: &HostDisks,
-    volume: &VolumeName,
-    pool: Option<&str>,
-    more: u64,
-) -> Result<(), Note> {
-    let name = pool.map(|pool| VolumeName {
-        group: volume.group.clone(),
+pub(super) fn check_pool(host: &HostDisks, volume: &LvmVolume, more: u64) -> Result<(), Note> {
+    let name = volume.pool.as_ref().map(|pool| VolumeName {
+        group: volume.name.group.clone(),
         name: pool.to_string(),
     });
     let pool = name.and_then(|name| host.volume(&name));
@@ -64,9 +54,9 @@ fn check_pool(
         let what = msg!(
             "{} does not tell how much room the thin pool of {} has.",
             host.host,
-            volume
+            volume.name
         );
-        let advice = msg!("Upgrade xen-migrate there, or extend the volume by hand first.");
+        let advice = msg!("Upgrade xen-migrate there, or grow the disk by hand.");
         return Err(Note::new(what, [Advice::Do(advice)]));
     };
     if free.0 > more {

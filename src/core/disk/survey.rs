@@ -8,12 +8,16 @@ use super::volume::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig};
+use crate::core::drbd::{
+    ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig, Role,
+};
 use crate::core::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::inventory::ConfigSummary;
+use crate::core::last_primary::LastPrimaries;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
+use crate::core::notes::AbandonedData;
 use crate::core::size::Size;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -34,7 +38,8 @@ pub(crate) struct Survey {
 /// What only this command knows of its jobs, by their ids.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RunNotes {
-    pub sent_lists: BTreeSet<u32>,
+    /// Each with the host that was to get them.
+    pub sent_lists: BTreeSet<(u32, HostName)>,
     /// A verify is owed although no host may say so, because one has an older release.
     pub presumed_verifies: BTreeSet<u32>,
 }
@@ -84,6 +89,9 @@ pub(crate) struct HostDisks {
     /// The resources that were attached here while they grew.
     #[serde(default)]
     pub owed_verifies: Vec<ResourceName>,
+    /// The TCP connections of each growing disk, by the id of its job.
+    #[serde(default)]
+    pub connections: BTreeMap<u32, BTreeSet<String>>,
     /// It has at least 0.7.0. So it rehearses a plan, and knows [`DiskStep::NoteVerified`] and
     /// [`DiskStep::RaiseResyncRate`].
     #[serde(default)]
@@ -119,6 +127,11 @@ pub(crate) struct DataOfDisks {
     pub declared_dead: Vec<(ResourceName, HostName)>,
     /// The disks whose data there is old by the cluster's notes, or all if those cannot be read.
     pub noted_as_old: Vec<ResourceName>,
+    /// What its failovers have left behind on hosts that it has not met since.
+    pub abandoned: Vec<AbandonedData>,
+    pub last_primaries: LastPrimaries,
+    /// The hosts that have told it of their domUs.
+    pub hosts_with_lists: Vec<HostName>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -208,14 +221,19 @@ impl HostDisks {
     }
 
     pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {
+        self.verifying_peers(resource).contains(&true)
+    }
+
+    pub(crate) fn is_verifying_all_peers(&self, resource: &ResourceName) -> bool {
+        !self.verifying_peers(resource).contains(&false)
+    }
+
+    /// For each volume on another host's disk, whether it is being compared with the one here.
+    fn verifying_peers(&self, resource: &ResourceName) -> Vec<bool> {
         let peers = self.replica(resource).into_iter().flat_map(|it| &it.peers);
-        let mut volumes = peers.flat_map(|peer| &peer.volumes);
-        volumes.any(|it| {
-            matches!(
-                it.replication,
-                Replication::VerifySource | Replication::VerifyTarget
-            )
-        })
+        let volumes = peers.flat_map(|peer| &peer.volumes).filter(|it| !it.client);
+        let states = [Replication::VerifySource, Replication::VerifyTarget];
+        volumes.map(|it| states.contains(&it.replication)).collect()
     }
 
     pub(crate) fn links(&self, resource: &ResourceName) -> Vec<DrbdLink<'_>> {
@@ -538,6 +556,32 @@ impl Survey {
     pub(crate) fn owes_verify(&self, job: &DiskJob) -> bool {
         let mut hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
         hosts.any(|host| host.owed_verifies.contains(&job.resource))
+    }
+
+    pub(crate) fn is_verifying(&self, job: &DiskJob) -> bool {
+        let mut hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        hosts.any(|host| host.is_verifying(&job.resource))
+    }
+
+    /// They differ after DRBD has connected anew.
+    pub(crate) fn connections(&self, job: &DiskJob) -> BTreeSet<String> {
+        let of_hosts = self
+            .hosts
+            .iter()
+            .filter_map(|it| it.connections.get(&job.id));
+        of_hosts.flatten().cloned().collect()
+    }
+
+    /// The site of the Primary, or else the first with a disk.
+    pub(crate) fn leading_site<'a>(&self, job: &'a DiskJob) -> Option<&'a Site> {
+        let mut sites = Vec::from_iter(job.sites.iter().filter(|site| site.has_disks()));
+        prefer(&mut sites, |site| {
+            let replica = self
+                .find(&site.host)
+                .and_then(|it| it.replica(&job.resource));
+            replica.is_some_and(|it| it.role == Role::Primary)
+        });
+        sites.first().copied()
     }
 
     /// Whether an earlier growing of the disk may have been through a boot that no host has noted.

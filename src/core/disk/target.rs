@@ -4,7 +4,7 @@ use super::choose::{Choices, free_minor, free_port, prefer};
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, volume_below};
 use super::volume::VolumeName;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::message::Message;
 use crate::core::names::HostName;
@@ -52,7 +52,10 @@ pub(super) fn choose_host<'a>(
     };
     hosts.into_iter().max_by_key(room).ok_or_else(|| {
         let option = Message::command("--to HOST");
-        msg!("No known host can take {}.\nAdd: {}", layout.name, option).into()
+        Note::new(
+            msg!("No known host can take {}.", layout.name),
+            [Advice::Do(msg!("Add: {}", option))],
+        )
     })
 }
 

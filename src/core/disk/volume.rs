@@ -50,6 +50,9 @@ pub(crate) struct VolumeGroup {
     /// The logical sector sizes of its disks, in bytes. It is empty if they are not known.
     #[serde(default)]
     pub sector_sizes: Vec<u32>,
+    /// A disk whose sector size could not be read.
+    #[serde(default)]
+    pub unread_disk: Option<String>,
 }
 
 impl VolumeName {
@@ -181,6 +184,7 @@ mod tests {
     #[test]
     fn a_volume_has_room_for_the_metadata_and_no_more() {
         let group = VolumeGroup {
+            unread_disk: None,
             name: "vg0".into(),
             free: Size(0),
             extent: Size(4 * MIB),

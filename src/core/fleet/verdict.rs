@@ -151,6 +151,12 @@ impl Fleet {
     fn guests_wanted_on(&self, host: &HostName) -> Vec<DomuName> {
         let mut guests = self.here.remembered.domus_on(host);
         for inventory in self.inventories() {
+            // In the middle of a move, the job may be the only record of a guest.
+            for job in &inventory.unfinished_disks {
+                if job.sites.iter().any(|site| site.host.same_host(host)) {
+                    guests.extend_from_slice(&job.domus);
+                }
+            }
             let lists = inventory.received_lists.iter();
             for (_, list) in lists.filter(|(sender, _)| sender.same_host(host)) {
                 for (domu, listed) in list.current_records() {

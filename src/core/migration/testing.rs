@@ -95,6 +95,8 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
         policies: Vec::new(),
         configured: configured("r0", &[]),
         owed_verify: None,
+        is_growing: false,
+        sector_size: None,
     }
 }
 

@@ -32,6 +32,12 @@ pub struct ResourceSnapshot {
     /// It was attached here while it grew. This command compares the replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owed_verify: Option<String>,
+    /// `disk grow` has not ended, so another host may owe that comparison.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_growing: bool,
+    /// The smallest write that it takes here, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sector_size: Option<u32>,
 }
 
 pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {

@@ -3,10 +3,14 @@
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::domu_list::DomuList;
+use crate::core::drbd::links::links;
+use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::former_replica::FormerReplica;
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::notes::AbandonedData;
+use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
 use crate::msg;
@@ -21,7 +25,11 @@ pub enum DiskDoubt {
     OldData(AbandonedData),
     /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
     OldCopy(FormerReplica),
-    /// The path of a shared volume on which the domU last ran, and which its config here lacks.
+    /// The domU has last run on another replica, and this one may differ from that.
+    Unverified(ResourceName),
+    /// A host that keeps the domU does not answer, and uses a disk that its last list does not have.
+    UnlistedDisk(HostName, ResourceName),
+    /// A resource or a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
     /// The config has a disk of another domU, as this sentence says.
     DiskOfOther(Message),
@@ -54,11 +62,43 @@ impl DiskDoubt {
                 "this host has not joined the cluster, and {} may still count it as fenced",
                 peer
             ),
+            DiskDoubt::Unverified(name) => msg!(
+                "DRBD {} may differ from the replica on which it last ran: a verify is owed, or has found differences",
+                name
+            ),
+            DiskDoubt::UnlistedDisk(host, name) => msg!(
+                "{} does not answer, and may be running it on DRBD {}",
+                host,
+                name
+            ),
             DiskDoubt::DiskOfOther(why) => why.clone(),
             DiskDoubt::OtherVolume(path) => {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
         }
+    }
+
+    /// The doubt of a standby whose config has `resources`, if `host` does not answer. DRBD would
+    /// allow the start if that host has given the domU other disks, as in a restore.
+    pub(crate) fn by_list_of_silent_host<'a>(
+        (host, list): (&HostName, &DomuList),
+        domu: &DomuName,
+        resources: &[ResourceName],
+        mut replicas: impl Iterator<Item = (&'a Replica, Option<&'a ResourceConfig>)>,
+    ) -> Option<DiskDoubt> {
+        if let Some(name) = missing_disks(list.current_record(domu)?, resources).first() {
+            return Some(DiskDoubt::OtherVolume(format!("DRBD {name}")));
+        }
+        let (replica, _) = replicas.find(|(replica, configured)| {
+            let mut links = links(replica, *configured).into_iter();
+            let mut records = list.current_records();
+            links.any(|link| link.is_primary() && link.leads_to(host))
+                && !records.any(|(_, it)| it.has_any_of(&[&replica.resource]))
+        })?;
+        Some(DiskDoubt::UnlistedDisk(
+            host.clone(),
+            replica.resource.clone(),
+        ))
     }
 
     /// Whether a start for this cause goes ahead in spite of the doubt.
@@ -75,7 +115,9 @@ impl DiskDoubt {
         match self {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
-            DiskDoubt::DiskOfOther(_) => is_named_in_failover,
+            DiskDoubt::DiskOfOther(_) | DiskDoubt::UnlistedDisk(..) => is_named_in_failover,
+            // Any other start has no better replica, or has just run on this one.
+            DiskDoubt::Unverified(_) => cause != StartCause::Operator && !cause.is_automatic(),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
@@ -117,7 +159,10 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
-        DiskDoubt::FenceMayStand(peer) => OwnCommand::Ping(peer.as_str()).as_see(),
+        DiskDoubt::Unverified(_) => failover.as_fix_if(msg!("the disk here is sound")),
+        DiskDoubt::FenceMayStand(peer) | DiskDoubt::UnlistedDisk(peer, _) => {
+            OwnCommand::Ping(peer.as_str()).as_see()
+        }
         DiskDoubt::OldCopy(record) => return Some(record.note()),
         DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),
     };

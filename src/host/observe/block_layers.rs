@@ -173,6 +173,13 @@ pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
         .ok()
 }
 
+/// How many sectors were written to a device since it appeared.
+pub(crate) fn written_sectors(system: &dyn System, path: &str) -> Option<u64> {
+    let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
+    let counters = attribute(system, &name, "stat")?;
+    counters.split_whitespace().nth(6)?.parse().ok()
+}
+
 pub(crate) fn lies_on_drbd(system: &dyn System, path: &str) -> bool {
     layers_below(system, path).is_ok_and(|layer| layer.has_drbd())
 }

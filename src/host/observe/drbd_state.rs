@@ -5,6 +5,7 @@ use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
+use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;
 use crate::host::store::growing_disks;
 use crate::system::{CallError, Output, System};
@@ -132,6 +133,13 @@ impl DrbdState {
     ) -> Option<ResourceSnapshot> {
         let mut resource = self.resource_without_options(name)?;
         resource.owed_verify = growing_disks::owed_verify(system, name);
+        resource.is_growing = growing_disks::is_growing(system, name);
+        let sizes = resource.configured.volumes.iter().flat_map(|volume| {
+            // DRBD 9 gives the device the largest size of all its replicas.
+            let device = format!("/dev/drbd{}", volume.minor);
+            sector_size(system, &device).max(sector_size(system, &volume.disk))
+        });
+        resource.sector_size = sizes.max();
         // Only a resource that is up has options in force.
         let version = self.major_version.filter(|_| resource.replica.is_up());
         let running = version.and_then(|version| {
@@ -158,6 +166,8 @@ impl DrbdState {
             connections: BTreeMap::new(),
             policies: Vec::new(),
             owed_verify: None,
+            is_growing: false,
+            sector_size: None,
         })
     }
 

@@ -263,3 +263,8 @@ pub(crate) fn forget_all_abandoned_data(
 ) -> Result<(), Message> {
     update(system, domu, |notes| notes.abandoned.clear())
 }
+
+/// Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
+pub(crate) fn abandoned_data(system: &dyn System, domu: &DomuName) -> Vec<AbandonedData> {
+    read(system, domu).unwrap_or_default().abandoned
+}

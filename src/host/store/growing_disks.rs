@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::path::Path;
 
+pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const FOLDER: &str = "/var/lib/xen-migrate/growing";
 
 #[derive(Serialize, Deserialize)]
@@ -41,7 +42,7 @@ impl SignsOfAttach {
             String::from_utf8_lossy(&bytes).into_owned()
         };
         SignsOfAttach {
-            boot: text("/proc/sys/kernel/random/boot_id"),
+            boot: text(BOOT_ID),
             size_note: text(&format!("/var/lib/drbd/drbd-minor-{minor}.lkbd")),
         }
     }
@@ -82,6 +83,18 @@ pub(crate) fn save(
     };
     let saved = system.replace(Path::new(&path(resource)), &serde_json::to_vec(&disk)?);
     saved.map_err(|why| msg!("{}: {}", path(resource), why))
+}
+
+/// For a replica that is made anew, which wipes out the signs of an attach.
+pub(crate) fn keep_debt(
+    system: &dyn System,
+    resource: &ResourceName,
+    minor: u32,
+) -> Result<(), Message> {
+    match owed_verify(system, resource) {
+        Some(command) => save(system, resource, minor, command, true),
+        None => remove(system, resource),
+    }
 }
 
 pub(crate) fn remove(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {

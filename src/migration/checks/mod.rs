@@ -78,8 +78,8 @@ pub(crate) fn check(
     ))
 }
 
-/// Asks the third hosts whether the target has every write. That is only needed if the source has
-/// lost a disk, and so cannot tell by itself.
+/// Asks the third hosts whether the target has every write. That is only needed if the source
+/// cannot tell by itself.
 fn ask_thirds(
     context: Context<'_>,
     source: &DomuSnapshot,

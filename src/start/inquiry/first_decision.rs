@@ -10,16 +10,17 @@
 
 use super::{StartInquiry, log_error};
 use crate::core::autostart::boot_state::BootState;
+use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::{DomuName, HostName, unique};
 use crate::core::placement::DesiredState;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
-use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
+use crate::host::{old_copies, placement};
 use crate::system::System;
 
 impl StartInquiry {
@@ -33,7 +34,13 @@ impl StartInquiry {
         boot_state: &BootState,
     ) -> Decision {
         let not_asked = PeerAnswers::default();
-        let decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+        let mut decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+        if matches!(decision, Decision::Wait(_))
+            && wanted.cause == StartCause::Boot
+            && self.ask_about_moves(system, host_state, wanted.planned)
+        {
+            decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+        }
         if matches!(decision, Decision::Wait(_)) && self.may_answers_end_wait(host_state, wanted) {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.preview_decision(system, host_state, boot_state, &answers);
@@ -50,6 +57,29 @@ impl StartInquiry {
             record_end(system, host_state, &wanted.planned.domu);
         }
         decision
+    }
+
+    /// A peer may be absent from DRBD because it has replaced the replica here. Returns whether one
+    /// tells of that.
+    fn ask_about_moves(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+    ) -> bool {
+        let (us, drbd) = (&host_state.host, &host_state.drbd);
+        let resources = own_resources_of(&planned.disks).into_iter();
+        let links = resources.flat_map(|name| drbd.absent_links(name));
+        let mut hosts = unique(links.flat_map(|link| link.hosts));
+        hosts.retain(|host| {
+            self.peers.has_key() && matches!(self.peers.state(host), PeerState::NotAsked)
+        });
+        let answers = self
+            .peers
+            .inventories(system, &hosts, &[InventoryScope::default()], &[]);
+        let inventories = answers.iter().flat_map(|(_, answer)| answer);
+        old_copies::learn_from_answers(system, us, &drbd.conf.resources, inventories);
+        !old_copies::all(system, us, drbd).is_empty()
     }
 
     /// Asks the other hosts, which saves their marks here, and then decides again.

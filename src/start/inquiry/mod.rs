@@ -25,6 +25,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
 use crate::host::store::autostart_files::PlannedStart;
+use crate::host::store::former_replicas;
 use crate::peer::PeerFault;
 use crate::peer::ssh::SshFailure;
 use crate::system::System;
@@ -155,7 +156,7 @@ impl StartInquiry {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
-        let hosts = hosts_to_ask(host_state, planned);
+        let hosts = hosts_to_ask(system, host_state, planned);
         self.check_own_declarations(system, host_state, &resources);
         let mut snapshots = self.ask_hosts(
             system,
@@ -259,9 +260,23 @@ impl StartInquiry {
     }
 }
 
-/// The peers of this host, and the hosts without a disk that may run the domU on a shared resource.
-fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
+/// The peers of this host, the hosts that may run the domU on an old copy, and those without a disk
+/// that may run it on a shared resource.
+fn hosts_to_ask(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
+    for former in former_replicas::read(system) {
+        if former.has_old_copy
+            && !former.is_retired
+            && !former.host.same_host(&host_state.host)
+            && all_resources_of(&planned.disks).contains(&&former.resource)
+        {
+            add_host(&mut hosts, &former.host);
+        }
+    }
     for name in shared_resources_of(&planned.disks) {
         let Some(resource) = host_state.drbd.resource_without_options(name) else {
             continue;

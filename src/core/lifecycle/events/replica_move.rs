@@ -4,9 +4,11 @@
 //! them is removed last. So an interrupted move finds the rest by looking again.
 
 use super::PlacementWrite;
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::domu_list::{ListedDomu, ListedEntry};
-use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::notes::{self, StopMark, Takeover};
 use crate::core::placement::is_own_entry;
@@ -45,6 +47,7 @@ pub(crate) struct RecordedConfig {
     /// The operator's files that define the domU, which is not the copy from a peer.
     pub own_files: Vec<String>,
     pub resources: Vec<ResourceName>,
+    pub settings: Option<Settings>,
     /// Its disks as they are written, which tells of a resource that drbd.conf no longer has.
     pub targets: Vec<String>,
     /// A writable disk whose data no other host has.
@@ -192,14 +195,14 @@ impl<'a> ReplicaMove<'a> {
 
     /// The writes before the replica leaves. After them the former host is only a standby, and the
     /// home needs none of its records. The error says why the home cannot follow.
-    pub(crate) fn writes_before(&self) -> Result<MoveWrites, Message> {
+    pub(crate) fn writes_before(&self) -> Result<MoveWrites, Note> {
         let mut writes = self.marks_for(&self.staying);
         let Some(home) = self.new_home() else {
             writes.extend(self.inherited_start_at_boot());
             return Ok(writes);
         };
         if self.former.is_some_and(|it| it.records.has_domain) {
-            return Err(msg!("it is running on {}", self.from));
+            return Err(msg!("it is running on {}", self.from).into());
         }
         writes.extend(home.all(self.config_for(home)?));
         if home.own_entry().is_none() {
@@ -269,23 +272,38 @@ impl<'a> ReplicaMove<'a> {
         writes
     }
 
-    fn config_for(&self, home: DomuHost<'a>) -> Result<Option<MoveWrite>, Message> {
+    fn config_for(&self, home: DomuHost<'a>) -> Result<Option<MoveWrite>, Note> {
         let of_former = self.former_home().and_then(|it| it.config.as_ref());
         let own = home.records.config.as_ref();
         let mut others = self.staying.iter().flat_map(|it| &it.records.config);
         let operators = own.filter(|it| !it.is_copy());
         let Some(config) = operators.or(of_former).or(own).or(others.next()) else {
-            return Err(msg!("{} has no config for it", home.name));
+            return Err(msg!("{} has no config for it", home.name).into());
         };
         let mut needed = of_former.iter().flat_map(|it| &it.resources);
         if let Some(name) = needed.find(|name| !config.resources.contains(name)) {
-            return Err(msg!("its config on {} lacks DRBD {}", home.name, name));
+            return Err(msg!("its config on {} lacks DRBD {}", home.name, name).into());
         }
 
         if let Some(disk) = of_former.and_then(|it| it.local_disk.as_ref())
             && !home.records.has_domain
         {
-            return Err(msg!("its disk {} is only on {}", disk, self.from));
+            let what = msg!("its disk {} is only on {}", disk, self.from);
+            let advice = msg!(
+                "Copy it to {}, and add --ignore disks to the entry of {}.",
+                home.name,
+                self.domu
+            );
+            return Err(Note::new(what, [Advice::Do(advice)]));
+        }
+        if !home.is_home() && of_former.is_some_and(|it| it.settings != config.settings) {
+            let what = msg!(
+                "{} differs from the config on {}",
+                format!("{}:{}", home.name, config.path),
+                self.from
+            );
+            let replace = OwnCommand::ReplaceConfig(self.domu).as_fix_if(msg!("that one is right"));
+            return Err(Note::new(what, [replace.on(home.name)]));
         }
 
         let listed = self.listed_by_former().map(|it| DomuRecords {

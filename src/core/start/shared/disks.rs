@@ -108,7 +108,7 @@ pub(super) fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Res
     Ok(())
 }
 
-/// The objection if another host has replaced a shared disk of the domU, as after a move to a
+/// The objection if another host has replaced a disk of the domU, as in a restore or a move to a
 /// resource of its own. The configs then name different disks, and one has been left behind with
 /// old data.
 pub(crate) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
@@ -154,14 +154,19 @@ fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuSnapshot) ->
     None
 }
 
-/// The objection if that host lacks a shared disk of the config here, and has another instead.
+/// The objection if that host lacks a disk of the config here, and has another instead.
 fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
     let disks_there = there.disks.iter().as_slice();
     // If the config there has no disk that this one lacks, a disk was only added here, not
     // replaced.
-    let _replacement = writable_disks_only_in(disks_there, facts.disks).next()?;
-    let is_shared = |disk: &&DiskSnapshot| matches!(disk.kind(), DiskKind::Shared(_));
-    let disk_here = writable_disks_only_in(facts.disks, disks_there).find(is_shared)?;
+    let replacement = writable_disks_only_in(disks_there, facts.disks).next()?;
+    // A host that keeps the domU may itself have given it a new resource.
+    let is_standby = !facts.placement.is_own_or_visitor() && !facts.placement.is_taken_over();
+    let may_be_left_behind = |disk: &&DiskSnapshot| {
+        matches!(disk.kind(), DiskKind::Shared(_))
+            || (is_standby && disk.resource.is_some() && replacement.resource.is_some())
+    };
+    let disk_here = writable_disks_only_in(facts.disks, disks_there).find(may_be_left_behind)?;
     let what = msg!(
         "its config on {} does not have {}",
         there.host,

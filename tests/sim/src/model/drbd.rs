@@ -221,6 +221,9 @@ pub struct PeerLink {
     /// How many KiB an online verify has found different, or a full resync has not got to.
     #[serde(default)]
     pub differing: u64,
+    /// When its TCP connection was made.
+    #[serde(default)]
+    pub connected_at: Millis,
     /// Writes wait for the exit code of `fence-peer`.
     #[serde(default)]
     pub suspended: bool,
@@ -445,6 +448,7 @@ impl PeerLink {
             written: 0,
             marked: 0,
             differing: 0,
+            connected_at: 0,
             suspended: false,
             was_lost: false,
         }

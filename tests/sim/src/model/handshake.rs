@@ -177,12 +177,14 @@ impl Fleet {
             None if are_compared => only(&ends, |end| !end.is_whole()),
             older => older,
         };
+        let now = self.clock;
         for end in &ends {
             self.meet_diskless_primary(end.host, resource, end.peer);
             let replica = self.replica_mut(end.host, resource).expect("a replica");
             replica.crashed &= is_v9 || !are_compared;
             let link = replica.peers.get_mut(end.peer).expect("a connection");
             link.state = Connection::Connected;
+            link.connected_at = now;
             link.replication = Replication::Established;
             link.discard = false;
             link.suspended = false;

@@ -214,8 +214,11 @@ impl Fleet {
     /// What sysfs has about them.
     pub fn storage_files(&self, host: &str) -> Vec<(String, String)> {
         let mut files = Vec::new();
-        for (_, name, sector_bytes) in self.storage_devices(host) {
+        for (path, name, sector_bytes) in self.storage_devices(host) {
             let folder = format!("/sys/class/block/{name}");
+            let volume = self.host(host).volumes.iter().find(|it| it.path() == path);
+            let writes = volume.map_or(0, |it| it.overwritten.len());
+            files.push((format!("{folder}/stat"), format!("0 0 0 0 0 0 {writes}\n")));
             files.push((format!("{folder}/size"), "2048\n".to_string()));
             files.push((
                 format!("{folder}/queue/logical_block_size"),

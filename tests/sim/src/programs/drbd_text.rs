@@ -388,3 +388,16 @@ pub fn proc_drbd(fleet: &Fleet, host: &str) -> String {
     }
     out
 }
+
+/// DRBD's lines of `/proc/net/tcp`. Each new connection comes from another port.
+pub fn tcp_table(fleet: &Fleet, host: &str) -> String {
+    let mut table = String::new();
+    for resource in &fleet.resources {
+        let replica = resource.on.get(host).into_iter();
+        for (_, link) in replica.flat_map(|it| it.connected()) {
+            let (own, other) = (resource.port, 32768 + link.connected_at % 28229);
+            table += &format!("   0: 010200C0:{own:04X} 020200C0:{other:04X} 01\n");
+        }
+    }
+    table
+}

@@ -266,6 +266,7 @@ pub fn virtual_file(lab: &Lab, host: &str, path: &str) -> Option<String> {
         let here = f.host(host);
         match path {
             "/proc/drbd" => Some(drbd_text::proc_drbd(f, host)),
+            "/proc/net/tcp" => Some(drbd_text::tcp_table(f, host)),
             "/sys/module/drbd/version" => {
                 Some(format!("{}\n", drbd_text::kernel_version(here.drbd)))
             }

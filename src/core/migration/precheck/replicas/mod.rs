@@ -95,7 +95,8 @@ impl Checks<'_> {
         self.add_problem(Check::Drbd, state_problem);
 
         let data_problem = target_data::mismatch_problem(here, self.there, on_source, to)
-            .or_else(|| target_data::owed_verify_problem(on_source, on_target));
+            .or_else(|| target_data::owed_verify_problem(on_source, on_target))
+            .or_else(|| target_data::sector_problem(on_source, on_target, to));
         self.add_problem(Check::Drbd, data_problem);
 
         let dual_primary_problem = drbd_conf::protocol_problem(on_source, to)

@@ -68,6 +68,24 @@ pub(super) fn owed_verify_problem(
     ))
 }
 
+/// A running guest goes on writing in the sectors that it has found at its boot.
+pub(super) fn sector_problem(
+    on_source: &ResourceSnapshot,
+    on_target: Option<&ResourceSnapshot>,
+    to: &HostName,
+) -> Option<DiskProblem> {
+    let (own, theirs) = (on_source.sector_size?, on_target?.sector_size?);
+    let what = msg!(
+        "{} lies on sectors of {} bytes, but of {} on {}, so a guest's writes can fail",
+        on_source.replica.resource,
+        own,
+        theirs,
+        to
+    );
+    let advice = msg!("Use disks with the same logical sector size on all its hosts.");
+    (own < theirs).then_some((what, Advice::Do(advice)))
+}
+
 /// The problem of blocks that the source has marked as out of sync with the target. After the
 /// migration the guest would read other data than before.
 pub(crate) fn differing_blocks_problem(
@@ -86,15 +104,15 @@ pub(crate) fn differing_blocks_problem(
 }
 
 /// The third hosts to ask whether the target has every write, each with the resource in question.
-/// They are needed if the source has lost its disk, and with it the bitmap of missed writes. Only a
-/// host whose own disk is UpToDate can tell.
+/// They are needed if the source has lost its disk, and with it the bitmap of missed writes, or
+/// if one of them may owe a verify. Only a host whose own disk is UpToDate can tell.
 pub(crate) fn thirds_to_ask<'a>(
     source: &'a DomuSnapshot,
     to: &HostName,
 ) -> Vec<(&'a ResourceName, HostName)> {
     let mut found = Vec::new();
     for resource in &source.replicas {
-        if !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
+        if !resource.is_growing && !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
             continue;
         }
         for link in resource.links_to_thirds(to) {
@@ -127,6 +145,12 @@ pub(crate) fn objections_of_thirds(
             objections.push(Objection::new(Check::Drbd, what, see));
             continue;
         };
+        if let Some((what, advice)) = third
+            .replica(name)
+            .and_then(|it| owed_verify_problem(it, None))
+        {
+            objections.push(Objection::new(Check::Drbd, what, advice));
+        }
         // Writes that the third host has missed do not matter: only the target needs all of them.
         if let Some(mismatch) = mismatch_of(name, third, target)
             && !mismatch.is_harmless()
