@@ -3,7 +3,9 @@
 //! A device that is closed usually means that the guest has lost that disk. But the state is that
 //! of the guest's side, and a healthy guest may leave a CD drive closed.
 
-use crate::core::xen::{BlockDevice, Toolstack};
+use crate::core::message::Message;
+use crate::core::xen::{BlockDevice, DomainDisk, Toolstack};
+use crate::msg;
 use crate::system::System;
 use crate::xen::{XenError, block_devices, stored_config};
 
@@ -26,6 +28,26 @@ pub(crate) fn vital_block_devices(
         }
     }
     Ok(devices)
+}
+
+/// Says so if two disks have the same name in the guest. The toolstack reads such a config, and
+/// fails only when it attaches them.
+pub(crate) fn device_clash(disks: &[DomainDisk]) -> Option<Message> {
+    let device = |disk: &DomainDisk| device_number(&disk.vdev).ok_or(disk.vdev.clone());
+    for (position, disk) in disks.iter().enumerate() {
+        if let Some(earlier) = disks[..position]
+            .iter()
+            .find(|it| device(it) == device(disk))
+        {
+            return Some(msg!(
+                "two disks are called {}: {} and {}",
+                earlier.vdev,
+                earlier.target,
+                disk.target
+            ));
+        }
+    }
+    None
 }
 
 /// The number by which `block-list` shows `xvda1`, `hdc` or `sdb`: xen-vbd-interface(7).

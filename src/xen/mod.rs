@@ -9,7 +9,7 @@
 
 pub(crate) mod argv;
 mod balloon;
-mod disks;
+pub(crate) mod disks;
 pub(crate) mod error;
 pub(crate) mod migrate_log;
 mod monitor;

@@ -186,6 +186,24 @@ fn a_standby_that_may_differ_makes_no_backup() {
 }
 
 #[test]
+#[ignore = "needs jq"]
+fn no_backup_is_made_of_some_disks_or_of_the_wrong_ones() {
+    let lab = fleet("8.4");
+    perform(&lab, "cut ssh h01 h02").unwrap();
+    assert_fails_with(&host_of(&lab, STANDBY), "does not answer");
+
+    let lab = fleet("8.4");
+    type_at_home(&lab, "stop web");
+    perform(&lab, "h02$ drbdadm primary web").unwrap();
+    assert_fails_with(&host_of(&lab, STANDBY), "as in a restore");
+
+    perform(&lab, "h02$ drbdadm secondary web").unwrap();
+    perform(&lab, "h01$ drbdadm down web-data").unwrap();
+    perform(&lab, "h02$ drbdadm down web-data").unwrap();
+    assert_fails_with(&host_of(&lab, STANDBY), "web-data");
+}
+
+#[test]
 fn a_restore_ends_at_a_damaged_image_or_a_failed_step() {
     let host = Host::new();
     let (to_new_disk, in_place) = (

@@ -111,6 +111,12 @@ fn set_up_peer(context: Context<'_>, args: &PeerSetup) -> CommandResult {
             Err(ping::failure_with_name_suggestion(system, peer, error))
         }
         Err(error) if !args.install => {
+            // Without root's login, nothing shows whether the admin has narrowed the earlier key.
+            if args.rights == KeyRights::Fleet {
+                context.err(msg!(
+                    "This line has --fleet. Take that out if you had narrowed the earlier key."
+                ));
+            }
             let line = line_for_peer(context, args, &us, args.rights, &public_key)?;
             Err(print_manual_steps(context, args, &us, &line, &error))
         }

@@ -135,6 +135,16 @@ pub(crate) fn lost_at_next_start(
     for disk in missing_shared_disks(running, with_config) {
         lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
     }
+    // A disk outside DRBD may have another path on each host.
+    for disk in running
+        .disks
+        .iter()
+        .filter(|it| it.is_local() && it.is_writable_disk())
+    {
+        if config_disks(with_config).is_some_and(|all| all.iter().all(|it| it.vdev != disk.vdev)) {
+            lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
+        }
+    }
     let mut bridges: Vec<&String> = running.bridges_used.iter().collect();
     bridges.retain(|bridge| !settings.may_use_bridge(bridge));
     if !bridges.is_empty() {

@@ -34,16 +34,13 @@ pub(crate) fn key_line(
     format!("from=\"{from}\",restrict,command=\"{command}\" {public_key}")
 }
 
-/// The rights that this text of `authorized_keys` gives `peer`. `None`: it has no line for it.
+/// The rights of the newest key of `peer` in this text of `authorized_keys`, which is its last.
 pub(crate) fn rights_of(file: &str, peer: &HostName) -> Option<KeyRights> {
-    let mut rights = None;
-    for line in file.lines().filter(|line| is_line_of(line, peer)) {
-        if line.split([' ', '"']).any(|word| word == FLEET_OPTION) {
-            return Some(KeyRights::Fleet);
-        }
-        rights = Some(KeyRights::Migrations);
+    let line = file.lines().rfind(|line| is_line_of(line, peer))?;
+    if line.split([' ', '"']).any(|word| word == FLEET_OPTION) {
+        return Some(KeyRights::Fleet);
     }
-    rights
+    Some(KeyRights::Migrations)
 }
 
 fn is_line_of(line: &str, peer: &HostName) -> bool {

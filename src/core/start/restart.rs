@@ -37,24 +37,6 @@ pub(crate) fn cause(
     }
 }
 
-/// The note if two disks of the config at `path` have the same name in the guest. The toolstack
-/// reads such a config, and fails only when it attaches them.
-pub(crate) fn device_clash(path: &str, disks: &[DiskSnapshot]) -> Option<Note> {
-    for (position, disk) in disks.iter().enumerate() {
-        if let Some(earlier) = disks[..position].iter().find(|it| it.vdev == disk.vdev) {
-            let what = msg!(
-                "two disks are called {}: {} and {}",
-                disk.vdev,
-                earlier.target,
-                disk.target
-            );
-            let advice = Advice::Do(msg!("Give each disk a device name of its own in {}.", path));
-            return Some(Note::new(what, [advice]));
-        }
-    }
-    None
-}
-
 /// Why the domU would not come up from its config on this host. `fleet` was asked about this domU
 /// before its lock was taken.
 pub(crate) fn config_obstacle(fleet: &Fleet, here: &DomuSnapshot) -> Option<Note> {

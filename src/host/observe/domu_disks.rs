@@ -23,6 +23,7 @@ use crate::core::xen::DomainDisk;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{block_layers, hotplug_script};
 use crate::system::System;
+use crate::xen::disks::device_clash;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -146,7 +147,7 @@ impl HostState {
         system: &dyn System,
         config: &DomuConfig,
     ) -> ConfigRequirements {
-        let mut obstacles = Vec::new();
+        let mut obstacles = Vec::from_iter(device_clash(&config.disks).map(|it| it.english()));
         for disk in &config.disks {
             if let Err(why) = self.check_disk_for_start(system, disk) {
                 obstacles.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));

@@ -23,7 +23,7 @@ use crate::core::names::DomuName;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
 use crate::core::right_host::GuestVerb;
 use crate::core::start::StartCause;
-use crate::core::start::restart::{cause, config_obstacle, device_clash, differing_config};
+use crate::core::start::restart::{cause, config_obstacle, differing_config};
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
@@ -126,8 +126,7 @@ fn restart_here(
         cause: cause(&locked.here, &planned.disks, has_our_script),
         trust_quorum: false,
     };
-    let obstacle = device_clash(&planned.path, &planned.disks)
-        .or_else(|| config_obstacle(overview, &locked.here))
+    let obstacle = config_obstacle(overview, &locked.here)
         .or_else(|| foreseen_refusal(context, &locked, &fleet, wanted));
     if let Some(why) = obstacle {
         return Err(refused(name, why));

@@ -21,35 +21,36 @@ use crate::core::health::{Finding, HostFacts, KeyState, Level};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
-use crate::core::names::HostName;
 use crate::core::status_file;
 use crate::msg;
 
 /// Checks that the migration key exists, has no passphrase, and is only for root.
 pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let path = &facts.key.path;
-    let (what, command) = match facts.key.state {
+    let (what, advice) = match facts.key.state {
         KeyState::Missing => {
             // `setup` makes the key, and needs a peer to install it on. Any known one will do.
             let asked = facts.peer_answers.iter().map(|asked| &asked.host);
             let mut peers = asked.chain(&facts.here.peers);
-            let first = peers.next().map_or("HOST", HostName::as_str);
-            (
-                msg!("{} is missing", path),
-                OwnCommand::Setup(first).to_string(),
-            )
+            let advice = match peers.next() {
+                Some(peer) => Advice::Fix(OwnCommand::Setup(peer.as_str()).to_string()),
+                None => {
+                    OwnCommand::SetupAll.as_fix_if(msg!("a disk or the table names another host"))
+                }
+            };
+            (msg!("{} is missing", path), advice)
         }
         KeyState::HasPassphrase => (
             msg!("{} has a passphrase", path),
-            format!("ssh-keygen -p -N '' -f {path}"),
+            Advice::Fix(format!("ssh-keygen -p -N '' -f {path}")),
         ),
         KeyState::NotOwnedByRoot => (
             msg!("{} does not belong to root", path),
-            format!("chown root: {path}"),
+            Advice::Fix(format!("chown root: {path}")),
         ),
         KeyState::Mode(mode) if mode & 0o077 != 0 => (
             msg!("others can read {} (mode {})", path, format!("{mode:04o}")),
-            format!("chmod 600 {path}"),
+            Advice::Fix(format!("chmod 600 {path}")),
         ),
         // With `ReadError` the key exists and has no passphrase. Only its permissions are unknown.
         KeyState::Mode(_) | KeyState::ReadError => {
@@ -60,7 +61,7 @@ pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     findings.push(Finding::fault(
         Subject::File("key"),
         "key",
-        Note::new(what, [Advice::Fix(command)]),
+        Note::new(what, [advice]),
     ));
 }
 
