@@ -55,14 +55,14 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
 /// The lists tell which domUs are on the resource, without any config being read.
 fn stops_on(system: &dyn System, resource: &ResourceName) -> StopSerials {
     let mut stops = StopSerials::new();
-    for (domu, mark) in domu_notes::marks(system) {
-        if !mark.off {
-            continue;
-        }
-        let (own, received) = (
-            domu_lists::read_own(system).list,
-            domu_lists::all_received(system),
-        );
+    let mut marks = domu_notes::marks(system);
+    marks.retain(|_, mark| mark.off);
+    if marks.is_empty() {
+        return stops;
+    }
+    let own = domu_lists::read_own(system).list;
+    let received = domu_lists::all_received(system);
+    for (domu, mark) in marks {
         let mut records = received
             .values()
             .chain([&own])
