@@ -169,6 +169,32 @@ impl BatchRun<'_> {
         self.current_reasons_to_stay_up()
     }
 
+    /// A domU is better shut down here than reset with its new host. Returns whether that danger
+    /// has lasted until the deadline of a shutdown.
+    pub(super) fn wait_while_others_would_reset(&self) -> bool {
+        let context = self.context;
+        if !self.request.is_shutdown()
+            || self.request.is_dry_run()
+            || self.remaining_domains().is_empty()
+        {
+            return false;
+        }
+        let mut has_warned = false;
+        while let Ok(Some(resets)) = self.resets()
+            && resets.hits_host_that_stays
+        {
+            if !has_warned {
+                context.warn(msg!("Waiting until the deadline: {}", resets.note.what));
+                has_warned = true;
+            }
+            let may_wait = context.deadline.is_some() && !context.should_stop();
+            if !may_wait || context.sleep(INSPECTION_INTERVAL) == SleepEnd::Interrupted {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
     /// needs it. This is for a shutdown: an exit code cannot prevent that, but waiting delays it.
     pub(super) fn wait_while_needed(&mut self) -> CommandResult<ReasonsToStayUp> {

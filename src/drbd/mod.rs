@@ -307,11 +307,15 @@ pub fn outdate(
     configured: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
     if version != Some(DrbdVersion::V9) {
-        return run_drbdadm(
+        let by_file = run_drbdadm(
             system,
             &["outdate", configured.resource.as_str()],
             CHANGE_TIMEOUT,
         );
+        // A typo in drbd.conf must not keep the peer's guest frozen.
+        if by_file.is_ok() || version != Some(DrbdVersion::V84) {
+            return by_file;
+        }
     }
     // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
     for volume in &configured.volumes {

@@ -11,12 +11,13 @@ use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::FailoverPlan;
 use crate::core::fleet::Fleet;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::failover::job::Job;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status::{self, own_cluster};
+use crate::host::observe::cluster_daemons;
+use crate::host::observe::cluster_status::{self, NoStatus, own_cluster};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::before_joining;
 use crate::msg;
@@ -65,7 +66,23 @@ pub(super) fn wait_until_lost(
 }
 
 pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option<Note> {
-    heard_in(&own_cluster(system)?, dead)
+    let config = cluster_status::our_config(system)?;
+    let no_status = match cluster_status::ask(system) {
+        Ok(status) => return heard_in(&status, dead),
+        Err(no_status) => no_status,
+    };
+    // Corosync runs on without Pacemaker, as in a maintenance.
+    match cluster_daemons::corosync(system, &config) {
+        Some(view) => dead
+            .iter()
+            .find(|host| has_host(&view.voters, host))
+            .map(still_heard),
+        None if no_status == NoStatus::Stopped => None,
+        None => Some(Note::new(
+            msg!("neither Pacemaker nor Corosync tells which hosts it hears"),
+            [Advice::Do(msg!("Try again, or stop both on this host."))],
+        )),
+    }
 }
 
 fn heard_in(status: &ClusterStatus, dead: &[HostName]) -> Option<Note> {
@@ -73,11 +90,12 @@ fn heard_in(status: &ClusterStatus, dead: &[HostName]) -> Option<Note> {
         .iter()
         .filter_map(|host| status.node(host))
         .find(|node| node.state == NodeState::Online)?;
+    Some(still_heard(&node.name))
+}
+
+fn still_heard(host: &HostName) -> Note {
     let advice = Advice::Do(msg!("Switch it off, and try again in half a minute."));
-    Some(Note::new(
-        msg!("{} is still heard by the cluster", node.name),
-        [advice],
-    ))
+    Note::new(msg!("{} is still heard by the cluster", host), [advice])
 }
 
 /// These resources without the `dead` hosts. A host has a say only on those of which it has a disk.
@@ -127,7 +145,14 @@ pub(super) fn ask(
         Ok(attributes) => (attributes, None),
         Err(why) if is_unattended => return ClusterVerdict::NeedsPerson(why),
         // A note outlasts a maintenance, and any other stop of Pacemaker.
-        Err(why) => (cluster_status::stored_attributes(system), Some(why)),
+        Err(why) => match cluster_status::stored_attributes(system) {
+            Some(attributes) => (attributes, Some(why)),
+            None => {
+                return ClusterVerdict::OldData(msg!(
+                    "the cluster's notes of old data cannot be read"
+                ));
+            }
+        },
     };
     if let Some(why) = disks
         .resources

@@ -20,8 +20,8 @@ use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
@@ -61,7 +61,7 @@ pub(super) fn save_declaration(
         placement::save_or_warn(context, change);
     }
     warn_of_domus_without_autostart(context, declaration);
-    let drbd = inspect::drbd_state(system, us);
+    let drbd = cluster_drbd::read(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
         let proofs = bring_disks_ahead(system, &drbd, &declaration.disks, host);
@@ -95,7 +95,9 @@ pub(super) fn save_declaration(
             };
         }
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
-        if let Err(why) = dead_hosts::add(system, dead, declaration.is_unattended) {
+        let is_in_cluster =
+            declaration.is_unattended || cluster_status::our_config(system).is_some();
+        if let Err(why) = dead_hosts::add(system, dead, is_in_cluster) {
             context.warn(msg!("Warning: {}", why));
             exit = Exit::Failed;
             continue;
@@ -112,7 +114,7 @@ pub(super) fn save_declaration(
 pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResult<()> {
     let system = context.system;
     let us = hostname::host(system)?;
-    let drbd = inspect::drbd_state(system, &us);
+    let drbd = cluster_drbd::read(system, &us);
     let entries = status_file::read(system, &us)
         .map_err(failed)?
         .state_entries;

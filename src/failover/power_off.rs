@@ -194,7 +194,7 @@ fn check_domus_could_start(
     let system = context.system;
     let notes = cluster_status::our_config(system).map(|_| {
         cluster_status::attributes(system)
-            .unwrap_or_else(|_| cluster_status::stored_attributes(system))
+            .unwrap_or_else(|_| cluster_status::stored_attributes(system).unwrap_or_default())
     });
     let resources = fleet.resources_only_good_on(host, &notes.unwrap_or_default());
     if resources.is_empty() {

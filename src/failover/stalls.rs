@@ -8,8 +8,7 @@ use crate::core::failover_result::FailoverResult;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::host::act::stalls;
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
-use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
@@ -40,7 +39,7 @@ pub(super) fn end(
     // The handler's answer is the better end, because it also marks the peer as Outdated.
     let until = system.clock() + HANDLER_TIME;
     let drbd = loop {
-        let drbd = drbd_state(system, us);
+        let drbd = cluster_drbd::read(system, us);
         let is_answer_near = stalls::find(&drbd)
             .iter()
             .any(|stall| stall.waits_only_for_dead(&status, &[]) && stall.has_handler(system));

@@ -16,7 +16,7 @@ use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
-use crate::host::peers::roles;
+use crate::host::peers::{before_joining, roles};
 use crate::host::store::{fences, last_drbd_conf};
 use crate::msg;
 use crate::power;
@@ -116,7 +116,7 @@ fn update_notes(
     if own_node.was_fenced || attributes.find(us, FAILED_OVER).is_some() {
         cluster_notes::end_fence(system, &own_node.name)?;
     }
-    if !own_node.has_pending_fence {
+    if !own_node.has_pending_fence && !before_joining::is_fence_reported(system, us, status) {
         fences::set_joined(system)?;
     }
 

@@ -57,7 +57,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         .system
         .lock("setup", "xen-migrate setup ALL")
         .map_err(failed)?;
-    let mut setup = FleetSetup::find(context, args.program.as_ref())?;
+    let mut setup = FleetSetup::find(context, args.program.as_ref(), &[])?;
     if setup.hosts.len() == 1 {
         let text = if setup.has_problems {
             msg!("No other host could be set up. No changes made.")
@@ -115,10 +115,15 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 }
 
 impl<'a> FleetSetup<'a> {
-    /// `program`: where `xen-migrate` is on all hosts, if that was said.
-    pub(super) fn find(context: Context<'a>, program: Option<&String>) -> CommandResult<Self> {
+    /// `program`: where `xen-migrate` is on all hosts, if that was said. `also`: hosts that no
+    /// other need name.
+    pub(super) fn find(
+        context: Context<'a>,
+        program: Option<&String>,
+        also: &[HostName],
+    ) -> CommandResult<Self> {
         let mut setup = FleetSetup::without_hosts(context);
-        setup.find_hosts(program)?;
+        setup.find_hosts(program, also)?;
         Ok(setup)
     }
 
@@ -149,7 +154,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Asks this host for its peers, then those for theirs, and so on.
-    fn find_hosts(&mut self, program: Option<&String>) -> CommandResult<()> {
+    fn find_hosts(&mut self, program: Option<&String>, also: &[HostName]) -> CommandResult<()> {
         let us = hostname::host(self.context.system)?;
         let report = steps::perform(self.context, &SetupStep::Describe);
         self.print_problems(&us, &report);
@@ -161,6 +166,7 @@ impl<'a> FleetSetup<'a> {
         });
 
         let (mut names, mut former) = (report.peers, report.former_hosts);
+        names.extend_from_slice(also);
         let mut tried: Vec<HostName> = Vec::new();
         let mut next = 0;
         while let Some(name) = names.get(next).filter(|_| tried.len() < MAX_HOSTS).cloned() {

@@ -76,7 +76,13 @@ pub(crate) fn run(
         candidates.postpone_too_slow(&mut plan, &run.tried_migrations);
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    let migrated = if request.is_shutdown() {
+    let migrated = if run.wait_while_others_would_reset() {
+        progress
+            .result
+            .not_begun
+            .extend(plan.moves.iter().map(|it| it.domu.clone()));
+        Ok(())
+    } else if request.is_shutdown() {
         run.evacuate(&plan, &mut progress)
     } else {
         run.migrate(&plan, &mut progress)

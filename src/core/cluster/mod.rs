@@ -45,6 +45,9 @@ pub struct ClusterReport {
     pub maintenance: Option<maintenance::ClusterMaintenance>,
     /// `None`: Pacemaker does not answer there.
     pub status: Option<ClusterStatus>,
+    /// It has given no status in time, and may be running all the same.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unresponsive: bool,
     /// `None` before version 0.7.0.
     pub daemons: Option<daemons::Daemons>,
     /// The hosts for which its power-tab.txt has a switch.

@@ -243,7 +243,10 @@ impl ClusterFacts {
             let advice = msg!(
                 "If it has just died, try again when it is fenced. Otherwise stop Pacemaker on its console."
             );
-            obstacles.push(Note::new(what, [Advice::Do(advice)]));
+            obstacles.push(Note::new(
+                what,
+                [Advice::Do(advice), Advice::failover_all_if_dead(host)],
+            ));
         }
         obstacles
     }

@@ -187,6 +187,10 @@ impl Fleet {
         if self.cluster_maintenance().is_some() {
             return None;
         }
+        if report.is_unresponsive {
+            let see = Advice::See("systemctl status pacemaker".to_string());
+            return Some(Note::new(msg!("Pacemaker does not answer"), [see.on(host)]));
+        }
         let Some(status) = &report.status else {
             let what = msg!(
                 "Pacemaker is not running: its domUs do not fail over, and stall if their standby dies"

@@ -53,7 +53,8 @@ impl Fleet {
             if let Some(qdevice) = qdevice.filter(|it| !it.is_connected) {
                 let mut note = missing_qdevice_note(host, qdevice);
                 if report.maintenance.is_none() {
-                    note.advice.push(way_out(msg!("a host must reboot first")));
+                    note.advice
+                        .push(way_out(msg!("a host must reboot or be upgraded first")));
                 } else if !qdevice.is_stopped {
                     note.what = msg!("no connection to the qdevice {}", qdevice.host);
                 }
@@ -81,7 +82,7 @@ impl Fleet {
                 names
             )
         } else if let Some(qdevice) = &report.installation.qdevice {
-            advice.push(way_out(msg!("one of them must go down")));
+            advice.push(way_out(msg!("one of them must go down or be upgraded")));
             msg!(
                 "no vote from {}: the watchdog resets {} if the qdevice {} or the network switch fails or reboots",
                 names,
@@ -89,7 +90,7 @@ impl Fleet {
                 qdevice.host
             )
         } else {
-            advice.push(way_out(msg!("one of them must go down")));
+            advice.push(way_out(msg!("one of them must go down or be upgraded")));
             msg!(
                 "no vote from {}: if one of {} dies or reboots, the watchdog resets the rest",
                 names,
@@ -160,7 +161,12 @@ impl Fleet {
         // Corosync may still vote here, for hosts that could not be asked.
         let is_unexplained =
             report.has_watchdog && report.status.is_none() && report.maintenance.is_none();
-        if is_unexplained && self.cluster_status().is_none() && !self.have_all_answered() {
+        let is_any_unseen = !self.have_all_answered()
+            || self
+                .cluster_reports()
+                .iter()
+                .any(|(_, it)| it.is_unresponsive);
+        if is_unexplained && self.cluster_status().is_none() && is_any_unseen {
             let what = msg!("cannot check whether the cluster needs it for its quorum");
             return Some(Resets {
                 note: Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),

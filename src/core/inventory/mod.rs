@@ -526,7 +526,9 @@ impl Inventory {
         let mut hosts = vec![self.host.clone()];
         // Older releases do not send `peers`.
         let in_table = self.table_entries.iter().flat_map(|entry| &entry.hosts);
-        for host in self.peers.iter().chain(in_table) {
+        // A member stays one after its last disk has moved away.
+        let members = self.cluster.iter().flat_map(|report| &report.members);
+        for host in self.peers.iter().chain(in_table).chain(members) {
             add_host(&mut hosts, host);
         }
         for host in &hosts_that_may_have_domus(self) {

@@ -8,8 +8,7 @@ use crate::core::fencing::{DataState, data_state};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::drbd;
-use crate::host::observe::hostname;
-use crate::host::observe::inspect::drbd_state;
+use crate::host::observe::{cluster_drbd, hostname};
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
@@ -30,7 +29,7 @@ pub(crate) fn outdate(
     let this_host = hostname::host(system)?;
     let until = system.clock() + DISCONNECT_TIMEOUT;
     loop {
-        let drbd_here = drbd_state(system, &this_host);
+        let drbd_here = cluster_drbd::read(system, &this_host);
         let file = drbd_here.configured_resource(resource);
         let file = file.ok_or_else(|| msg!("no resource {} in drbd.conf here", resource))?;
         // Only a host of the resource may ask. A peer without a name in drbd.conf may be any host.

@@ -9,12 +9,21 @@ use crate::system::System;
 /// cannot be read, `drbdadm` can change nothing, so those of its last readable version still hold.
 pub(crate) fn read(system: &dyn System, us: &HostName) -> DrbdState {
     let mut drbd = read_drbd_conf(system, us);
+    if use_last_conf(system, &mut drbd) {
+        drbd.read_errors.clear();
+    }
+    drbd.with_current_replicas(system)
+}
+
+/// Returns whether the last readable drbd.conf had to stand in. The error stays, so a stalled domU
+/// is seen, and none is started.
+pub(super) fn use_last_conf(system: &dyn System, drbd: &mut DrbdState) -> bool {
     if drbd.major_version.is_some()
         && drbd.conf_read_error().is_some()
         && let Some(conf) = last_drbd_conf::read(system)
     {
         drbd.conf = conf;
-        drbd.read_errors.clear();
+        return true;
     }
-    drbd.with_current_replicas(system)
+    false
 }

@@ -15,6 +15,7 @@ use crate::host::observe::{cluster_daemons, cluster_installation};
 use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
@@ -28,7 +29,23 @@ pub(crate) fn is_running(system: &dyn System) -> bool {
 
 /// `None`: Pacemaker is not running, or its answer is not understood.
 pub(crate) fn status(system: &dyn System) -> Option<ClusterStatus> {
-    parse(&crm_mon(system).ok()?)
+    ask(system).ok()
+}
+
+/// Why Pacemaker gives no status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoStatus {
+    Stopped,
+    /// `crm_mon` has not ended in time, so Pacemaker may be running, and sbd with it.
+    Unresponsive,
+}
+
+pub(crate) fn ask(system: &dyn System) -> Result<ClusterStatus, NoStatus> {
+    match crm_mon(system) {
+        Ok(output) => parse(&output).ok_or(NoStatus::Stopped),
+        Err(CallError::NotFound(_)) => Err(NoStatus::Stopped),
+        Err(_) => Err(NoStatus::Unresponsive),
+    }
 }
 
 /// `None`: our cluster is not set up here, or does not run here.
@@ -63,10 +80,13 @@ pub(crate) fn attributes(system: &dyn System) -> Result<NodeAttributes, Message>
     NodeAttributes::parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
 
-/// The attributes as Pacemaker has last saved them here, for while it is stopped.
-pub(crate) fn stored_attributes(system: &dyn System) -> NodeAttributes {
-    let text = cluster_installation::text_of(system, cluster_installation::CIB);
-    NodeAttributes::parse(&text).unwrap_or_default()
+/// The attributes as Pacemaker has last saved them here, for while it is stopped. `None`: the file
+/// is damaged.
+pub(crate) fn stored_attributes(system: &dyn System) -> Option<NodeAttributes> {
+    match system.read(Path::new(cluster_installation::CIB)) {
+        Err(why) if why.kind() == ErrorKind::NotFound => Some(NodeAttributes::default()),
+        bytes => NodeAttributes::parse(&String::from_utf8_lossy(&bytes.ok()?)),
+    }
 }
 
 /// Runs one of Pacemaker's tools, and returns what it has printed.
@@ -97,7 +117,9 @@ pub(crate) fn report(
     drbd: &DrbdState,
 ) -> Option<ClusterReport> {
     let config = our_config(system)?;
-    let status = status(system);
+    let answer = ask(system);
+    let is_unresponsive = answer == Err(NoStatus::Unresponsive);
+    let status = answer.ok();
     let is_watching = status.as_ref().is_some_and(|status| status.is_watching(us));
     let daemons = cluster_daemons::read(system, &config);
     Some(ClusterReport {
@@ -108,6 +130,7 @@ pub(crate) fn report(
         daemons: Some(daemons),
         maintenance: cluster_maintenance::read(system),
         status,
+        is_unresponsive,
         switched_hosts: power_tab::read(system).unwrap_or_default().hosts(),
         readiness: Some(super::readiness::read(system, us, &config.names())),
         unprotected: unprotected_resources(system, drbd),

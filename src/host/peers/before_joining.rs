@@ -4,10 +4,11 @@
 //! noticed it, they would start the domU too. A ping ends the fence, and its answer says so.
 
 use super::MAX_PARALLEL_HOSTS;
+use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::drbd::links::links;
 use crate::core::names::{HostName, ResourceName, has_host, unique};
-use crate::host::observe::cluster_status;
+use crate::host::observe::cluster_status::{self, NoStatus};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::fences;
 use crate::peer::RemoteHost;
@@ -50,13 +51,14 @@ pub(crate) fn end_own_fence(
     }
     let holds_for_all = |report: &FenceReport| report.is_clear && report.has_quorum;
     let reports = ping(system, us, &near);
-    let is_clear = match cluster_status::status(system) {
+    let is_clear = match cluster_status::ask(system) {
+        Err(NoStatus::Unresponsive) => return near.into_iter().next(),
         // The others show this host as online, so only their fencers tell of a fence that is under
         // way. One that has just crashed knows of none for 30 seconds, so one objection counts.
-        Some(status) => {
+        Ok(status) => {
             let all = [reports.clone(), ping(system, us, &far)].concat();
             if status.node(us).is_some_and(|node| node.has_pending_fence)
-                || all.iter().any(|it| it.has_quorum && !it.is_clear)
+                || all.iter().any(is_objection)
             {
                 return near.into_iter().next();
             }
@@ -64,7 +66,7 @@ pub(crate) fn end_own_fence(
         }
         // A standby that is outside the cluster learns of the fence when it joins, so the others
         // count.
-        None => {
+        Err(NoStatus::Stopped) => {
             reports.iter().any(holds_for_all) || ping(system, us, &far).iter().any(holds_for_all)
         }
     };
@@ -75,6 +77,29 @@ pub(crate) fn end_own_fence(
     asked
         .find(|(_, report)| !report.is_clear)
         .map(|(host, _)| host)
+}
+
+/// Whether another member knows of a fence of this host that the fencer here has forgotten. Only
+/// the fence of a watchdog goes on when its host is back.
+pub(crate) fn is_fence_reported(
+    system: &dyn System,
+    us: &HostName,
+    status: &ClusterStatus,
+) -> bool {
+    let has_watchdog = cluster_status::our_config(system).is_some_and(|it| it.has_watchdog);
+    if !has_watchdog || fences::has_joined_since_boot(system) {
+        return false;
+    }
+    let others = status
+        .nodes
+        .iter()
+        .filter(|it| it.state == NodeState::Online && !it.name.same_host(us));
+    let others = Vec::from_iter(others.map(|it| it.name.clone()));
+    ping(system, us, &others).iter().any(is_objection)
+}
+
+fn is_objection(report: &FenceReport) -> bool {
+    report.has_quorum && !report.is_clear
 }
 
 fn ping(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Vec<FenceReport> {

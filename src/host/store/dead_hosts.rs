@@ -15,9 +15,8 @@ use std::time::Duration;
 
 const PATH: &str = "/var/lib/xen-migrate/dead-hosts.json";
 
-/// Has the cluster's declarations while [`PATH`] cannot be written. They also tell which domUs have
-/// run since a death, and the cluster would start those again. It tries until they are saved, but a
-/// person who repeats a failover must be told that it is still not.
+/// In a cluster, has the declarations while [`PATH`] cannot be written. They also tell which domUs
+/// have run since a death, and the cluster would start those again.
 const UNSAVED: &str = "/run/xen-migrate/dead-hosts.json";
 
 /// Reads the declarations. If the file cannot be read, no host counts as dead.
@@ -35,8 +34,8 @@ fn read_file(system: &dyn System, path: &str) -> Option<Vec<DeadHost>> {
 
 /// Saves a declaration. If there is one about that host already, the new time, author and reason
 /// replace the old ones, and the result covers the disks and domUs of both.
-pub(crate) fn add(system: &dyn System, new: DeadHost, is_unattended: bool) -> Result<(), Message> {
-    update(system, is_unattended, |declarations| {
+pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Result<(), Message> {
+    update(system, is_in_cluster, |declarations| {
         match declarations
             .iter_mut()
             .find(|known| known.host.same_host(&new.host))

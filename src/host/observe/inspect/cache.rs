@@ -8,9 +8,9 @@ use super::{HostState, InspectError};
 use crate::core::names::HostName;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
-use crate::host::observe::bridges;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
+use crate::host::observe::{bridges, cluster_drbd};
 use crate::host::store::{migrate_tab, status_file};
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::{self, XenError};
@@ -122,8 +122,9 @@ impl HostStateCache {
         self,
         system: &dyn System,
         domains: Vec<Domain>,
-        drbd: DrbdState,
+        mut drbd: DrbdState,
     ) -> Result<HostState, InspectError> {
+        cluster_drbd::use_last_conf(system, &mut drbd);
         Ok(HostState {
             table: migrate_tab::read(system)?,
             status_file: status_file::read(system, &self.host)?,
