@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # More words for stories about `xen-migrate disk`, on three Dom0s. Each has the volume group vg0 on its two spare disks.
 
-# These Dom0s boot without udev, which LVM and DRBD meet on every other host.
-START_STORAGE='modprobe dm-mod && /lib/systemd/systemd-udevd --daemon >/dev/null 2>&1 && vgchange -ay'
+# Without systemd the Dom0s boot without udev, which LVM and DRBD meet on every other host.
+START_STORAGE='modprobe dm-mod && { [ -d /run/systemd/system ] || /lib/systemd/systemd-udevd --daemon >/dev/null 2>&1; } && vgchange -ay'
 
 volume_groups() {
 	everywhere "echo 'devices { global_filter = [ \"a|^/dev/vd[bc]\$|\", \"r|.*|\" ] }' >/etc/lvm/lvmlocal.conf && $START_STORAGE &&

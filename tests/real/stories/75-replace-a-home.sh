@@ -3,6 +3,8 @@
 # Disks: 512M
 # shellcheck shell=bash disable=SC2154,SC2034
 spends_the_pair
+# Each login would start a systemd of its own, and `disk` makes dozens.
+everywhere 'sed -i /pam_systemd/d /etc/pam.d/common-session'
 from_the_package
 volume_groups
 root_ssh_from b
@@ -33,6 +35,9 @@ volume_has_all b c
 
 say "--- the old home returns"
 boots_with_volumes a
+# The package's timer runs only from the next boot on.
+on b 'xen-migrate check --sync-only'
+gives 0
 until_on b "xen-migrate status 2>&1 | grep -q 'disk move web --from dom0-a'" || fail "status does not name the cleanup"
 on a 'xen-migrate failover web --reason mistake'
 gives 3
