@@ -182,6 +182,7 @@ impl BatchRun<'_> {
         let mut has_warned = false;
         while let Ok(Some(resets)) = self.resets()
             && resets.hits_host_that_stays
+            && resets.is_certain
         {
             if !has_warned {
                 context.warn(msg!("Waiting until the deadline: {}", resets.note.what));

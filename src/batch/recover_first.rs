@@ -10,6 +10,7 @@ use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
 use crate::core::check::Check;
+use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::migration::precheck::Objection;
@@ -87,7 +88,11 @@ impl BatchRun<'_> {
                         recovery.undecided_domus.push(domu.clone());
                     }
                     let what = msg!("its interrupted migration could not be recovered");
-                    (what, Advice::recover(domu))
+                    // It has just failed, and has said why.
+                    (
+                        what,
+                        OwnCommand::Recover(domu).as_fix_if(msg!("that is resolved")),
+                    )
                 }
                 RecoveryEnd::StillBusy(holder) => (holder, Advice::Do(msg!("Try again later."))),
             };

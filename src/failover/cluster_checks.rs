@@ -17,7 +17,7 @@ use crate::core::start::{DiskDoubt, StartCause};
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::cluster_daemons;
-use crate::host::observe::cluster_status::{self, NoStatus, own_cluster};
+use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::before_joining;
 use crate::msg;
@@ -67,17 +67,15 @@ pub(super) fn wait_until_lost(
 
 pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option<Note> {
     let config = cluster_status::our_config(system)?;
-    let no_status = match cluster_status::ask(system) {
-        Ok(status) => return heard_in(&status, dead),
-        Err(no_status) => no_status,
-    };
+    if let Some(status) = cluster_status::status(system) {
+        return heard_in(&status, dead);
+    }
     // Corosync runs on without Pacemaker, as in a maintenance.
-    match cluster_daemons::corosync(system, &config) {
-        Some(view) => dead
+    match cluster_daemons::heard_hosts(system, &config) {
+        Some(heard) => dead
             .iter()
-            .find(|host| has_host(&view.voters, host))
+            .find(|host| has_host(&heard, host))
             .map(still_heard),
-        None if no_status == NoStatus::Stopped => None,
         None => Some(Note::new(
             msg!("neither Pacemaker nor Corosync tells which hosts it hears"),
             [Advice::Do(msg!("Try again, or stop both on this host."))],

@@ -116,7 +116,7 @@ fn update_notes(
     if own_node.was_fenced || attributes.find(us, FAILED_OVER).is_some() {
         cluster_notes::end_fence(system, &own_node.name)?;
     }
-    if !own_node.has_pending_fence && !before_joining::is_fence_reported(system, us, status) {
+    if !own_node.has_pending_fence && !before_joining::may_fence_be_hidden(system, us, status) {
         fences::set_joined(system)?;
     }
 

@@ -58,7 +58,7 @@ impl CorosyncView {
 }
 
 /// Only the rows of the members begin with two numbers: an id, and its votes.
-fn voting_ids(text: &str) -> Vec<u32> {
+pub(crate) fn voting_ids(text: &str) -> Vec<u32> {
     let mut ids = Vec::new();
     for line in text.lines() {
         let mut numbers = line.split_whitespace().map(str::parse::<u32>);

@@ -17,6 +17,8 @@ pub(crate) struct Resets {
     pub note: Note,
     /// Only then does a shutdown wait.
     pub hits_host_that_stays: bool,
+    /// A vote is missing already, and not only that of an emptied host at risk.
+    pub is_certain: bool,
 }
 
 /// No host is reset in a maintenance, whichever votes are missing.
@@ -171,6 +173,7 @@ impl Fleet {
             return Some(Resets {
                 note: Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),
                 hits_host_that_stays: false,
+                is_certain: false,
             });
         }
         if !self.needs_vote_of(us) {
@@ -198,6 +201,7 @@ impl Fleet {
         advice.push(OwnCommand::StatusOfFleet.as_see());
         Some(Resets {
             note: Note::new(what, advice),
+            is_certain: !self.missing_votes().is_empty(),
             hits_host_that_stays: armed.iter().any(|node| !self.is_leaving(node)),
         })
     }

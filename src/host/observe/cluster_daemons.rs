@@ -3,9 +3,10 @@
 use super::cluster_installation::{SBD_PID, text_of, watchdog_device};
 use super::cluster_status::{TOOL_LIMIT, run_tool};
 use crate::core::cluster::config::ClusterConfig;
-use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER};
+use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER, voting_ids};
+use crate::core::names::HostName;
 use crate::host::store::write_probe;
-use crate::system::{Call, System};
+use crate::system::{Call, CallError, System};
 use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,13 +26,28 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Daemons {
 }
 
 pub(crate) fn corosync(system: &dyn System, config: &ClusterConfig) -> Option<CorosyncView> {
-    // Their exit codes also tell of a missing quorum or link, so only the output counts.
-    let status_by = |program| {
-        let call = Call::new(program, ["-s"]).with_time_limit(TOOL_LIMIT);
-        system.run(&call).ok().map(|output| output.stdout)
+    let quorum = status_by(system, "corosync-quorumtool").ok()?;
+    CorosyncView::parse(
+        config,
+        &quorum,
+        &status_by(system, "corosync-cfgtool").ok()?,
+    )
+}
+
+/// The hosts that Corosync hears, which are none if it is stopped. `None`: it does not answer.
+pub(crate) fn heard_hosts(system: &dyn System, config: &ClusterConfig) -> Option<Vec<HostName>> {
+    let ids = match status_by(system, "corosync-quorumtool") {
+        Err(CallError::NotFound(_)) => Vec::new(),
+        shown => voting_ids(&shown.ok()?),
     };
-    let quorum = status_by("corosync-quorumtool")?;
-    CorosyncView::parse(config, &quorum, &status_by("corosync-cfgtool")?)
+    let heard = config.members.iter().filter(|it| ids.contains(&it.id));
+    Some(heard.map(|it| it.name.clone()).collect())
+}
+
+/// The exit codes also tell of a missing quorum or link, so only the output counts.
+fn status_by(system: &dyn System, program: &str) -> Result<String, CallError> {
+    let call = Call::new(program, ["-s"]).with_time_limit(TOOL_LIMIT);
+    Ok(system.run(&call)?.stdout)
 }
 
 pub(crate) fn qdevice(system: &dyn System) -> QdeviceDaemon {

@@ -6,6 +6,7 @@
 use super::MAX_PARALLEL_HOSTS;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::FenceReport;
+use crate::core::cluster::watchdog::START_DELAY_SECONDS;
 use crate::core::drbd::links::links;
 use crate::core::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::cluster_status::{self, NoStatus};
@@ -79,9 +80,9 @@ pub(crate) fn end_own_fence(
         .map(|(host, _)| host)
 }
 
-/// Whether another member knows of a fence of this host that the fencer here has forgotten. Only
+/// Whether another member may know of a fence of this host that the fencer here has forgotten. Only
 /// the fence of a watchdog goes on when its host is back.
-pub(crate) fn is_fence_reported(
+pub(crate) fn may_fence_be_hidden(
     system: &dyn System,
     us: &HostName,
     status: &ClusterStatus,
@@ -95,7 +96,12 @@ pub(crate) fn is_fence_reported(
         .iter()
         .filter(|it| it.state == NodeState::Online && !it.name.same_host(us));
     let others = Vec::from_iter(others.map(|it| it.name.clone()));
-    ping(system, us, &others).iter().any(is_objection)
+    let reports = ping(system, us, &others);
+    // By then such a fence has ended, so a broken ssh does not keep the host out for good.
+    let is_early = fences::seconds_of_watching(system) < START_DELAY_SECONDS.into();
+    reports
+        .iter()
+        .any(|it| is_objection(it) || (is_early && !it.is_clear))
 }
 
 fn is_objection(report: &FenceReport) -> bool {

@@ -6,6 +6,7 @@
 
 use crate::core::cluster::unattended::FenceRecord;
 use crate::core::message::Message;
+use crate::core::status_file::Moment;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;
@@ -31,10 +32,17 @@ pub(crate) fn is_watching(system: &dyn System) -> bool {
     system.access(Path::new(WATCHING_MARK)).is_ok()
 }
 
+/// The mark of an older release has no time, and counts as old.
+pub(crate) fn seconds_of_watching(system: &dyn System) -> u64 {
+    let text = system.read(Path::new(WATCHING_MARK)).unwrap_or_default();
+    let since = String::from_utf8_lossy(&text).parse().unwrap_or(0);
+    Moment::from(system.now()).0.abs_diff(since)
+}
+
 pub(crate) fn set_watching(system: &dyn System, is_watching: bool) -> Result<(), Message> {
     let path = Path::new(WATCHING_MARK);
     let changed = if is_watching {
-        system.replace(path, b"")
+        system.replace(path, Moment::from(system.now()).0.to_string().as_bytes())
     } else {
         system.remove(path)
     };

@@ -118,6 +118,9 @@ fn restart_here(
             Note::new(msg!("{} is not running on {}", name, us), [start]),
         ));
     }
+    if let Some(why) = locked.host_state.drbd.read_errors.first() {
+        return Err(refused(name, Message::plain(why.clone()).into()));
+    }
     let planned = &single::find_config(context, &locked.host_state, name)?;
     check_config_is_current(context, &locked, &domu)?;
     let has_our_script = hotplug_script::is_from_xen_drbd(context.system) == Some(true);
