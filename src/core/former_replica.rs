@@ -62,6 +62,11 @@ impl FormerReplica {
         }
     }
 
+    /// Whether the host may have failed a domU over onto its old copy. `us` has this record.
+    pub(crate) fn may_run_a_domu(&self, us: &HostName) -> bool {
+        self.has_old_copy && !self.is_retired && !self.host.same_host(us)
+    }
+
     pub(crate) fn is_old_copy(&self, resource: &ResourceName, host: &HostName) -> bool {
         self.has_old_copy && self.resource == *resource && self.host.same_host(host)
     }

@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 
 pub type LastPrimaries = BTreeMap<ResourceName, LastPrimary>;
 
+/// Unlike a last Primary, a writer stays until another host is Primary.
+pub(crate) type LastWriters = BTreeMap<ResourceName, HostName>;
+
 /// The serial of the `stop` of each domU that is off.
 pub(crate) type StopSerials = BTreeMap<DomuName, u64>;
 
@@ -52,6 +55,22 @@ pub(crate) fn update(before: &LastPrimaries, seen: &SeenRoles<'_>) -> LastPrimar
         after.extend(record.map(|record| (name.clone(), record)));
     }
     after
+}
+
+pub(crate) fn update_writers(writers: &mut LastWriters, seen: &SeenRoles<'_>) {
+    for replica in seen.replicas {
+        let configured = seen
+            .configured
+            .iter()
+            .find(|it| it.resource == replica.resource);
+        let links = links(replica, configured);
+        let primary = links.iter().find(|link| link.is_primary());
+        if replica.role == Role::Primary {
+            writers.remove(&replica.resource);
+        } else if let Some(host) = primary.and_then(DrbdLink::host) {
+            writers.insert(replica.resource.clone(), host.clone());
+        }
+    }
 }
 
 fn record_of(

@@ -4,6 +4,7 @@ use super::steps::{promotion_mark, query};
 use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::disk::edit::FileText;
+use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::disk::volume::VolumeName;
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
@@ -20,6 +21,7 @@ use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, domu_notes, former_replicas, growing_disks,
@@ -44,6 +46,11 @@ pub(super) fn inspect(
     let in_kernel = UsedByDrbd::parse(&shown)
         .ok_or_else(|| msg!("the output of drbdsetup show is not understood"))?;
     let (drbd, conf) = read_drbd(system, &us)?;
+    let jobs: Vec<DiskJob> = disk_jobs::read_all(system);
+    // After a boot in a growing, only the host that wrote last may start the guest.
+    if jobs.iter().any(|job| matches!(job.work, DiskWork::Grow(_))) {
+        roles::note_without_domains(system, &drbd);
+    }
     let is_in_cluster = cluster_status::our_config(system).is_some();
     let wants_handlers = is_in_cluster || !drbd.conf.with_our_handler.is_empty();
     let volumes = drbd.conf.resources.iter().flat_map(|it| &it.volumes);
@@ -90,7 +97,7 @@ pub(super) fn inspect(
         data_of_disks: None,
         inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
-        jobs: disk_jobs::read_all(system),
+        jobs,
         running_command: system
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
@@ -313,7 +320,9 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
     // A note outlasts the return of its host, but the bitmap's UUIDs do not.
     data.abandoned.retain(|note| {
         let now = drbd.bitmap_uuids_of_each(system, &[&note.resource], &note.host);
+        let is_up = host.replica(&note.resource).is_some();
         now.get(&note.resource) == Some(&note.uuids)
+            || (!is_up && host.own_layout(&note.resource).is_some())
     });
     for dead in drbd.valid_dead_declarations(system, |_| true) {
         let disks = dead.disks.into_keys();

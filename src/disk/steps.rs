@@ -97,7 +97,10 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         }
         DiskStep::Resize => here.resize(&minor),
         // Otherwise DRBD goes on where an earlier verify was cut short.
-        DiskStep::Verify => here.run("drbdadm", &["verify", "--start=0", job.resource.as_str()]),
+        DiskStep::Verify => here.run(
+            "drbdadm",
+            &["verify", "--setup-option=--start=0", job.resource.as_str()],
+        ),
         DiskStep::NoteVerified => verify::watch_again(system, job, false),
         DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),

@@ -8,7 +8,7 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
+use crate::core::names::{DomuName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{
@@ -19,7 +19,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::{domu_notes, growing_disks};
+use crate::host::store::{domu_notes, growing_disks, last_writers};
 use crate::system::System;
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
@@ -122,53 +122,14 @@ pub(super) fn unverified_disks(
 ) -> Vec<DiskDoubt> {
     let mut found = Vec::new();
     for name in own_resources_of(&planned.disks) {
+        let Some(here) = host_state.drbd.resource_without_options(name) else {
+            continue;
+        };
         let mut theirs = others.iter().filter_map(|there| there.replica(name));
         let is_owed = growing_disks::owed_verify(system, name).is_some()
             || theirs.any(|it| it.owed_verify.is_some());
-        // With more replicas, marks have other causes too, which the gate tells apart.
-        let replica = host_state.drbd.kernel_replica(name);
-        let differs =
-            replica.is_some_and(|it| matches!(&it.peers[..], [only] if only.differing_kib() > 0));
-        if (is_owed || differs) && !has_last_run_here(system, host_state, &planned.domu, name) {
-            found.push(DiskDoubt::Unverified(name.clone()));
-        }
-    }
-    found
-}
-
-fn has_last_run_here(
-    system: &dyn System,
-    host_state: &HostState,
-    domu: &DomuName,
-    disk: &ResourceName,
-) -> bool {
-    let record = host_state.own_list(system).current_record(domu);
-    record.is_some_and(|it| it.resources_in_use.contains(disk))
-}
-
-/// What the lists of the hosts without an answer have against a start on this standby.
-pub(super) fn of_silent_keepers(
-    system: &dyn System,
-    host_state: &HostState,
-    planned: &PlannedStart,
-    silent: &[HostName],
-) -> Vec<DiskDoubt> {
-    let drbd = &host_state.drbd;
-    let resources = Vec::from_iter(all_resources_of(&planned.disks).into_iter().cloned());
-    let mut found = Vec::new();
-    for list in host_state.received_lists(system) {
-        if has_host(silent, list.0) {
-            let replicas = drbd
-                .replicas
-                .iter()
-                .map(|it| (it, drbd.configured_resource(&it.resource)));
-            found.extend(DiskDoubt::by_list_of_silent_host(
-                list,
-                &planned.domu,
-                &resources,
-                replicas,
-            ));
-        }
+        let last_writer = || last_writers::read(system).remove(name);
+        found.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
     }
     found
 }

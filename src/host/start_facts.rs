@@ -10,8 +10,10 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_list::volume_missing_from_config;
+use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::is_useless_migration_domain;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::names::{DomuName, ResourceName, has_host};
+use crate::core::placement::Placement;
 use crate::core::snapshot::domain_name_kind;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
@@ -144,16 +146,7 @@ impl<'a> WantedStart<'a> {
         if self.cause.is_failover() && !placement.is_taken_over() {
             doubts.extend(self.other_volume_doubt(system, host_state));
         }
-        let is_standby = !placement.is_own_or_visitor() && !placement.is_taken_over();
-        if is_standby && (self.cause == StartCause::Operator || self.cause.is_automatic()) {
-            let silent = &answers.unanswered_hosts;
-            doubts.extend(disk_doubts::of_silent_keepers(
-                system,
-                host_state,
-                self.planned,
-                silent,
-            ));
-        }
+        doubts.extend(self.doubts_by_silent_hosts(system, host_state, &placement, answers));
         // `failover ALL` starts what a boot would, so it must not start a clone either.
         if self.cause == StartCause::FailoverAll {
             let why = host_state.why_disks_are_foreign(
@@ -208,6 +201,42 @@ impl<'a> WantedStart<'a> {
         let lists = host_state.received_lists(system);
         let missing = volume_missing_from_config(lists, &self.planned.domu, &in_config)?;
         Some(DiskDoubt::OtherVolume(missing.path.clone()))
+    }
+
+    /// What the lists of the hosts without an answer have against this start.
+    fn doubts_by_silent_hosts(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        placement: &Placement,
+        answers: &PeerAnswers,
+    ) -> Vec<DiskDoubt> {
+        // A failover by name asks the hosts later, and then judges the doubt itself.
+        let is_by_name = self.cause == StartCause::Failover;
+        if !is_by_name && self.cause != StartCause::Operator && !self.cause.is_automatic() {
+            return Vec::new();
+        }
+        let (drbd, domu) = (&host_state.drbd, &self.planned.domu);
+        let resources = Vec::from_iter(all_resources_of(&self.planned.disks).into_iter().cloned());
+        let mut found = Vec::new();
+        for (host, list) in host_state.received_lists(system) {
+            let is_connected =
+                || resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();
+            if has_host(&answers.unanswered_hosts, host) || (is_by_name && is_connected()) {
+                let replicas = drbd
+                    .replicas
+                    .iter()
+                    .map(|it| (it, drbd.configured_resource(&it.resource)));
+                found.extend(DiskDoubt::by_list_of_silent_host(
+                    (host, list),
+                    domu,
+                    placement.is_mere_standby(),
+                    &resources,
+                    replicas,
+                ));
+            }
+        }
+        found
     }
 
     /// The declarations of dead hosts that count for this start, whether made here or on a peer.

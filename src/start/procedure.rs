@@ -23,7 +23,7 @@ use crate::core::storage::start_needs_all_sharing_hosts;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{autostart_files, domu_lock};
+use crate::host::store::{autostart_files, domu_lock, last_writers};
 use crate::msg;
 use crate::start::claim::{Claim, CreationTurn, NoQueue};
 use crate::start::inquiry::StartInquiry;
@@ -168,7 +168,13 @@ impl<'a> Starter<'a> {
             Some(self.lock)
         };
         let outcome = match claim {
-            Ok(claim) => claim.finish(&mut boot_state, turn),
+            Ok(claim) => {
+                let own = wanted.own_resources();
+                last_writers::update(context.system, |all| {
+                    all.retain(|name, _| !own.contains(name))
+                });
+                claim.finish(&mut boot_state, turn)
+            }
             Err(outcome) => outcome,
         };
         let resources_to_restore = boot_state.resources_to_restore_for(domu);

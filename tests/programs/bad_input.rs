@@ -83,6 +83,7 @@ fn state_of(lab: &Lab) -> Vec<String> {
         "/run/xen-migrate/configs/",
         "/var/lib/xen-migrate/fleet.json",
         "/var/lib/xen-migrate/last-primaries.json",
+        "/var/lib/xen-migrate/last-writers.json",
     ];
     lines.retain(|line| !caches.iter().any(|path| line.contains(path)));
     lines

@@ -135,33 +135,31 @@ fn check_has_nothing_of_its_own(
 ) -> Result<(), Doubt> {
     let name = copy.resource;
     let links = leaving.links(name);
+    let is_down = leaving.replica(name).is_none() && leaving.own_layout(name).is_some();
     let is_whole = leaving.replica(name).is_some_and(Replica::may_be_newest);
+    let mut may_all_differ = !copy.is_given_up;
     for (keeper, replica) in keepers {
-        let Some(link) = links.iter().find(|link| link.leads_to(&keeper.host)) else {
-            continue;
-        };
-        let has_marks = is_whole && link.peer.is_some_and(|peer| peer.out_of_sync_kib() > 0);
-        if link.is_connected() {
-            let is_owed =
-                leaving.owed_verifies.contains(name) || keeper.owed_verifies.contains(name);
-            let may_lack_writes = is_whole && is_owed && replica.role != Role::Primary;
-            if keepers.len() == 1 && (has_marks || may_lack_writes) {
-                return Err(Doubt::MayDiffer);
-            }
-            continue;
-        }
-        let mut abandoned = leaving.data_of_disks.iter().flat_map(|it| &it.abandoned);
-        let has_failed_over =
-            abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host));
-        let is_split = has_marks && (link.is_standalone() || replica.is_standalone());
+        let link = links.iter().find(|link| link.leads_to(&keeper.host));
+        let is_connected = link.is_some_and(DrbdLink::is_connected);
+        let peer = link.and_then(|link| link.peer);
+        let has_marks = is_whole && peer.is_some_and(|peer| peer.out_of_sync_kib() > 0);
         let has_own_writes = if copy.is_given_up {
-            has_failed_over
+            let mut abandoned = leaving.data_of_disks.iter().flat_map(|it| &it.abandoned);
+            abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host))
         } else {
-            is_split
+            let is_split = link.is_some_and(DrbdLink::is_standalone) || replica.is_standalone();
+            is_split && (has_marks || is_down)
         };
-        if has_own_writes {
+        if has_own_writes && !is_connected {
             return Err(Doubt::MayBeNewer);
         }
+        let is_owed = leaving.owed_verifies.contains(name) || keeper.owed_verifies.contains(name);
+        let may_lack_writes =
+            is_owed && replica.role != Role::Primary && leaving.has_all_disks_attached(name);
+        may_all_differ &= may_lack_writes || (has_marks && is_connected);
+    }
+    if may_all_differ {
+        return Err(Doubt::MayDiffer);
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::former_replica::was_replaced;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomainNameKind;
-use crate::core::start::Permit;
+use crate::core::start::{DiskDoubt, Permit};
 use crate::core::status_file::StateEntry;
 use crate::msg;
 
@@ -36,6 +36,18 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     }
     for there in others {
         check_host(facts, there)?;
+    }
+    // DRBD shows such a host alive, so no word of the operator stands in for its answer.
+    for doubt in facts.local.permit.iter().flat_map(Permit::doubts) {
+        if let DiskDoubt::UnlistedDisk(host, _) = doubt
+            && !facts.fleet.has_answered(host)
+        {
+            let see = OwnCommand::Ping(host.as_str()).as_see();
+            return Err(FailoverRefusal::NotPermitted(Note::new(
+                doubt.describe(),
+                [see],
+            )));
+        }
     }
     Ok(())
 }

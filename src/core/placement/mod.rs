@@ -174,6 +174,11 @@ impl Placement {
         self.home == Home::Here || self.whereabouts == Whereabouts::Visitor
     }
 
+    /// Whether this host keeps the domU neither as its home, nor for a visit, nor after a failover.
+    pub(crate) fn is_mere_standby(&self) -> bool {
+        !self.is_own_or_visitor() && !self.is_taken_over()
+    }
+
     /// Whether no other host has a reason to run the domU, or to have given it other disks.
     pub(crate) fn is_only_here(&self) -> bool {
         self.home == Home::Here

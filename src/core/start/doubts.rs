@@ -5,11 +5,12 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::domu_list::DomuList;
 use crate::core::drbd::links::links;
-use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::former_replica::FormerReplica;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::notes::AbandonedData;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
@@ -25,9 +26,9 @@ pub enum DiskDoubt {
     OldData(AbandonedData),
     /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
     OldCopy(FormerReplica),
-    /// The domU has last run on another replica, and this one may differ from that.
-    Unverified(ResourceName),
-    /// A host that keeps the domU does not answer, and uses a disk that its last list does not have.
+    /// The domU has last run on that host, whose replica may differ from the one here.
+    Unverified(ResourceName, HostName),
+    /// A host that keeps the domU uses a disk that belongs to no other domU of its last list.
     UnlistedDisk(HostName, ResourceName),
     /// A resource or a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
@@ -62,12 +63,13 @@ impl DiskDoubt {
                 "this host has not joined the cluster, and {} may still count it as fenced",
                 peer
             ),
-            DiskDoubt::Unverified(name) => msg!(
-                "DRBD {} may differ from the replica on which it last ran: a verify is owed, or has found differences",
-                name
+            DiskDoubt::Unverified(name, host) => msg!(
+                "DRBD {} may differ from the replica on {}, where it last ran: a verify is owed, or has found differences",
+                name,
+                host
             ),
             DiskDoubt::UnlistedDisk(host, name) => msg!(
-                "{} does not answer, and may be running it on DRBD {}",
+                "{} is using DRBD {}, and may be running it on that disk",
                 host,
                 name
             ),
@@ -78,22 +80,51 @@ impl DiskDoubt {
         }
     }
 
-    /// The doubt of a standby whose config has `resources`, if `host` does not answer. DRBD would
-    /// allow the start if that host has given the domU other disks, as in a restore.
+    /// `is_owed`: a host owes a verify of the resource. `last_writer` is called only if it matters.
+    pub(crate) fn unverified(
+        here: &ResourceSnapshot,
+        is_owed: bool,
+        last_writer: impl FnOnce() -> Option<HostName>,
+    ) -> Option<DiskDoubt> {
+        let mut marked = here.links();
+        marked.retain(|link| {
+            link.peer.is_some_and(|it| {
+                it.out_of_sync_kib() > 0 && (it.is_in_sync() || !link.is_connected())
+            })
+        });
+        if !is_owed && marked.is_empty() {
+            return None;
+        }
+        let writer = last_writer()?;
+        // Without a `verify-alg`, marks are left from a resync.
+        let can_verify = !here.configured.peer_on(&writer)?.has_no_verify_alg;
+        let differs = can_verify && marked.iter().any(|link| link.leads_to(&writer));
+        (is_owed || differs).then(|| DiskDoubt::Unverified(here.replica.resource.clone(), writer))
+    }
+
+    /// The doubt about a config with `resources`, if `host` has not answered. DRBD would allow the
+    /// start if that host has given the domU other disks, as in a restore.
     pub(crate) fn by_list_of_silent_host<'a>(
         (host, list): (&HostName, &DomuList),
         domu: &DomuName,
+        is_standby: bool,
         resources: &[ResourceName],
         mut replicas: impl Iterator<Item = (&'a Replica, Option<&'a ResourceConfig>)>,
     ) -> Option<DiskDoubt> {
-        if let Some(name) = missing_disks(list.current_record(domu)?, resources).first() {
+        let record = list
+            .current_record(domu)
+            .filter(|it| is_standby || !it.is_from_home())?;
+        if is_standby && let Some(name) = missing_disks(record, resources).first() {
             return Some(DiskDoubt::OtherVolume(format!("DRBD {name}")));
         }
         let (replica, _) = replicas.find(|(replica, configured)| {
+            let name = &replica.resource;
             let mut links = links(replica, *configured).into_iter();
-            let mut records = list.current_records();
-            links.any(|link| link.is_primary() && link.leads_to(host))
-                && !records.any(|(_, it)| it.has_any_of(&[&replica.resource]))
+            let mut others = list.current_records().filter(|(other, _)| *other != domu);
+            replica.role != Role::Primary
+                && !resources.contains(name)
+                && links.any(|link| link.is_primary() && link.leads_to(host))
+                && !others.any(|(_, it)| it.has_any_of(&[name]))
         })?;
         Some(DiskDoubt::UnlistedDisk(
             host.clone(),
@@ -117,7 +148,7 @@ impl DiskDoubt {
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
             DiskDoubt::DiskOfOther(_) | DiskDoubt::UnlistedDisk(..) => is_named_in_failover,
             // Any other start has no better replica, or has just run on this one.
-            DiskDoubt::Unverified(_) => cause != StartCause::Operator && !cause.is_automatic(),
+            DiskDoubt::Unverified(..) => cause != StartCause::Operator && !cause.is_automatic(),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
@@ -159,7 +190,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
-        DiskDoubt::Unverified(_) => failover.as_fix_if(msg!("the disk here is sound")),
+        DiskDoubt::Unverified(..) => failover.as_fix_if(msg!("the disk here is sound")),
         DiskDoubt::FenceMayStand(peer) | DiskDoubt::UnlistedDisk(peer, _) => {
             OwnCommand::Ping(peer.as_str()).as_see()
         }

@@ -175,6 +175,11 @@ pub(crate) fn ask_with_optional_hosts(
     for host in optional_hosts.iter().chain(&remembered_hosts) {
         add_host(&mut asked_first, host);
     }
+    for former in &here.former_replicas {
+        if former.may_run_a_domu(&here.host) {
+            add_host(&mut asked_first, &former.host);
+        }
+    }
     let mut peers = Peers::new(system, &here.host);
     let all_answers =
         transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {

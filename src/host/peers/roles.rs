@@ -5,7 +5,7 @@ use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::{domu_lists, domu_notes, last_primaries};
+use crate::host::store::{domu_lists, domu_notes, last_primaries, last_writers};
 use crate::system::System;
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
@@ -30,6 +30,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
         is_used_here: &|_| snapshot.running_domain().is_some(),
         stops_on: &|name| stops_on(system, name),
     };
+    last_writers::update(system, |all| last_primary::update_writers(all, &seen));
     last_primaries::update(system, |records| {
         let changed = last_primary::update(records, &seen);
         records.retain(|name, _| disks.iter().all(|it| it.replica.resource != *name));
@@ -47,6 +48,7 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         is_used_here,
         stops_on: &|name| stops_on(system, name),
     };
+    last_writers::update(system, |all| last_primary::update_writers(all, &seen));
     last_primaries::update(system, |records| {
         *records = last_primary::update(records, &seen);
     });

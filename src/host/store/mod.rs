@@ -26,6 +26,7 @@ pub(crate) mod last_drbd_conf;
 pub(crate) mod last_migration;
 pub(crate) mod last_primaries;
 pub(crate) mod last_probes;
+pub(crate) mod last_writers;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod notifier;

@@ -269,9 +269,7 @@ fn hosts_to_ask(
 ) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
     for former in former_replicas::read(system) {
-        if former.has_old_copy
-            && !former.is_retired
-            && !former.host.same_host(&host_state.host)
+        if former.may_run_a_domu(&host_state.host)
             && all_resources_of(&planned.disks).contains(&&former.resource)
         {
             add_host(&mut hosts, &former.host);

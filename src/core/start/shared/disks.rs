@@ -161,10 +161,12 @@ fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note
     // replaced.
     let replacement = writable_disks_only_in(disks_there, facts.disks).next()?;
     // A host that keeps the domU may itself have given it a new resource.
-    let is_standby = !facts.placement.is_own_or_visitor() && !facts.placement.is_taken_over();
+    let has_own_config = there.config.found().is_some_and(|it| !it.is_copy());
+    let may_be_newer_there =
+        facts.placement.is_mere_standby() || (there.takeover().is_some() && has_own_config);
     let may_be_left_behind = |disk: &&DiskSnapshot| {
         matches!(disk.kind(), DiskKind::Shared(_))
-            || (is_standby && disk.resource.is_some() && replacement.resource.is_some())
+            || (may_be_newer_there && disk.resource.is_some() && replacement.resource.is_some())
     };
     let disk_here = writable_disks_only_in(facts.disks, disks_there).find(may_be_left_behind)?;
     let what = msg!(

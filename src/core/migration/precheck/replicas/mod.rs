@@ -96,7 +96,7 @@ impl Checks<'_> {
 
         let data_problem = target_data::mismatch_problem(here, self.there, on_source, to)
             .or_else(|| target_data::owed_verify_problem(on_source, on_target))
-            .or_else(|| target_data::sector_problem(on_source, on_target, to));
+            .or_else(|| target_data::sector_problem(here, on_source, on_target, to));
         self.add_problem(Check::Drbd, data_problem);
 
         let dual_primary_problem = drbd_conf::protocol_problem(on_source, to)

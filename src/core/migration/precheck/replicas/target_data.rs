@@ -70,6 +70,7 @@ pub(super) fn owed_verify_problem(
 
 /// A running guest goes on writing in the sectors that it has found at its boot.
 pub(super) fn sector_problem(
+    source: &DomuSnapshot,
     on_source: &ResourceSnapshot,
     on_target: Option<&ResourceSnapshot>,
     to: &HostName,
@@ -83,7 +84,8 @@ pub(super) fn sector_problem(
         to
     );
     let advice = msg!("Use disks with the same logical sector size on all its hosts.");
-    (own < theirs).then_some((what, Advice::Do(advice)))
+    let has_run_there = source.is_visiting() && source.state_entry.as_ref()?.host.same_host(to);
+    (own < theirs && !has_run_there).then_some((what, Advice::Do(advice)))
 }
 
 /// The problem of blocks that the source has marked as out of sync with the target. After the
