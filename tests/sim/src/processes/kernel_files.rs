@@ -1,6 +1,7 @@
 //! Writes the simulated files of `/proc` and `/sys` as real files below each host's root.
 
 use crate::Lab;
+use crate::model::lvm::disk_of_group;
 use crate::processes::session::put;
 use crate::programs::{net_files, virtual_file};
 use std::os::unix::fs::symlink;
@@ -38,8 +39,25 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
         for (path, text) in lab.with(|f| f.size_files(&host)) {
             write_if_changed(&root.join(&path[1..]), &text)?;
         }
+        disks_of_groups(lab, &host, &root)?;
         interfaces(lab, &host, &root)?;
         volumes(lab, &host, &root)?;
+    }
+    Ok(())
+}
+
+/// `disk` makes no volume on a disk whose sector size it cannot read.
+fn disks_of_groups(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
+    let sizes = lab.with(|f| Vec::from_iter(f.host(host).groups.iter().map(|it| it.sector_bytes)));
+    for (position, bytes) in sizes.into_iter().enumerate() {
+        let name = disk_of_group(position);
+        let folder = root.join("sys/class/block").join(&name);
+        write_if_changed(&root.join("dev").join(&name), "")?;
+        write_if_changed(&folder.join("size"), "2048\n")?;
+        write_if_changed(
+            &folder.join("queue/logical_block_size"),
+            &format!("{bytes}\n"),
+        )?;
     }
     Ok(())
 }
