@@ -4,15 +4,15 @@
 //! It is a cache: without it, no replica is preferred.
 
 use crate::core::last_primary::LastWriters;
-use crate::host::store::last_primaries::{read_cache, update_cache};
+use crate::host::store::cache;
 use crate::system::System;
 
 const PATH: &str = "/var/lib/xen-migrate/last-writers.json";
 
 pub(crate) fn read(system: &dyn System) -> LastWriters {
-    read_cache(system, PATH)
+    cache::read(system, PATH)
 }
 
 pub(crate) fn update(system: &dyn System, change: impl FnOnce(&mut LastWriters)) {
-    update_cache(system, PATH, change);
+    cache::update(system, PATH, change);
 }

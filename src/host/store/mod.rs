@@ -8,6 +8,7 @@ pub(crate) mod arrival;
 pub(crate) mod audit;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
+mod cache;
 pub(crate) mod caps;
 pub(crate) mod cluster_maintenance;
 pub(crate) mod config_copies;
