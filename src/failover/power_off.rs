@@ -6,6 +6,7 @@
 use super::run_for_host;
 use super::tell_cluster;
 use crate::core::advice::Advice;
+use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::failover_result::DomuOutcome;
@@ -192,18 +193,23 @@ fn check_domus_could_start(
     host: &HostName,
 ) -> CommandResult<()> {
     let system = context.system;
-    let notes = cluster_status::our_config(system).map(|_| {
-        cluster_status::attributes(system)
-            .unwrap_or_else(|_| cluster_status::stored_attributes(system).unwrap_or_default())
-    });
-    let resources = fleet.resources_only_good_on(host, &notes.unwrap_or_default());
-    if resources.is_empty() {
-        return Ok(());
-    }
-    let text = msg!(
-        "WARNING: no other host has an UpToDate disk of DRBD {}. A domU on it would go down, and may not start elsewhere.",
-        join(resources, ", ")
-    );
+    let notes = match cluster_status::our_config(system) {
+        Some(_) => cluster_status::attributes(system)
+            .ok()
+            .or_else(|| cluster_status::stored_attributes(system)),
+        None => Some(NodeAttributes::default()),
+    };
+    let text = match notes.map(|notes| fleet.resources_only_good_on(host, &notes)) {
+        Some(resources) if resources.is_empty() => return Ok(()),
+        Some(resources) => msg!(
+            "WARNING: no other host has an UpToDate disk of DRBD {}. A domU on it would go down, and may not start elsewhere.",
+            join(resources, ", ")
+        ),
+        None => msg!(
+            "WARNING: the cluster's notes of old data cannot be read. The domUs of {} would go down, and may not start elsewhere.",
+            host
+        ),
+    };
     if job.is_confirmed && !job.accepts_old_data && !job.is_dry_run {
         let advice = Advice::Do(msg!(
             "Nothing is switched off. To go on, leave out --yes, or add: --accept-old-data"

@@ -23,6 +23,9 @@ use std::time::Duration;
 /// handlers.
 pub(super) const TOOL_LIMIT: Duration = Duration::from_secs(10);
 
+/// The exit code of Pacemaker's tools if its daemons are not there.
+const NOT_CONNECTED: i32 = 102;
+
 pub(crate) fn is_running(system: &dyn System) -> bool {
     crm_mon(system).is_ok_and(|output| output.is_success())
 }
@@ -36,13 +39,14 @@ pub(crate) fn status(system: &dyn System) -> Option<ClusterStatus> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoStatus {
     Stopped,
-    /// `crm_mon` has not ended in time, so Pacemaker may be running, and sbd with it.
+    /// `crm_mon` has hung or failed in another way, so Pacemaker may be running, and sbd with it.
     Unresponsive,
 }
 
 pub(crate) fn ask(system: &dyn System) -> Result<ClusterStatus, NoStatus> {
     match crm_mon(system) {
-        Ok(output) => parse(&output).ok_or(NoStatus::Stopped),
+        Ok(output) if output.code() == Some(NOT_CONNECTED) => Err(NoStatus::Stopped),
+        Ok(output) => parse(&output).ok_or(NoStatus::Unresponsive),
         Err(CallError::NotFound(_)) => Err(NoStatus::Stopped),
         Err(_) => Err(NoStatus::Unresponsive),
     }
@@ -226,6 +230,15 @@ pub(crate) fn fencing_in_force(
 mod tests {
     use super::*;
     use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn only_its_own_word_shows_that_pacemaker_is_stopped() {
+        let call = "crm_mon --output-as=xml";
+        let why = |code, text| ask(&FakeSystem::new().answers(call, code, text, "")).unwrap_err();
+        assert_eq!(why(102, ""), NoStatus::Stopped);
+        assert_eq!(why(127, ""), NoStatus::Unresponsive);
+        assert_eq!(why(0, "<pacemaker-res"), NoStatus::Unresponsive);
+    }
 
     #[test]
     fn a_cluster_that_does_not_answer_is_not_taken_for_none() {
