@@ -218,8 +218,10 @@ fn check_copy_is_current(
 ) -> CommandResult<()> {
     let is_current = match examine_image(&copied.path, host, hosts) {
         Ok(image) => image.is_same_as(copied),
-        // These are the words of `stat`, also from a host with 0.6.0.
-        Err(failure) => failure.text().english().contains("No such file"),
+        Err(_) => hosts
+            .survey
+            .find(host)
+            .is_some_and(|it| !it.present_images.contains(&copied.path)),
     };
     if !is_current {
         return Err(refused(msg!(

@@ -10,6 +10,7 @@ use crate::core::disk::survey::Survey;
 use crate::core::drbd::layout::Site;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
+use crate::host::act::services::{file_error, read};
 use crate::host::observe::hostname;
 use crate::host::store::growing_disks;
 use crate::msg;
@@ -19,6 +20,9 @@ use std::path::Path;
 
 /// DRBD's progress is in hundredths of a percent.
 const ALL_DONE: u64 = 10_000;
+
+const TCP: &str = "/proc/net/tcp";
+const TCP6: &str = "/proc/net/tcp6";
 
 pub(super) fn is_owed(system: &dyn System, job: &DiskJob) -> bool {
     growing_disks::owed_verify(system, &job.resource).is_some()
@@ -142,36 +146,40 @@ fn as_failure(why: Note) -> Failure {
 pub(super) fn connections(
     system: &dyn System,
     jobs: &[DiskJob],
-) -> BTreeMap<u32, BTreeSet<String>> {
-    let mut found: BTreeMap<u32, BTreeSet<String>> = BTreeMap::new();
-    for job in jobs
-        .iter()
-        .filter(|it| matches!(it.work, DiskWork::Grow(_)))
-    {
-        let ports = Vec::from_iter(job.sites.iter().map(|site| site.address.port()));
-        for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
-            let table = system.read(Path::new(path)).unwrap_or_default();
-            let own = established(&String::from_utf8_lossy(&table), &ports);
-            found.entry(job.id).or_default().extend(own);
-        }
+) -> Result<BTreeMap<u32, BTreeSet<String>>, Message> {
+    let growing = Vec::from_iter(
+        jobs.iter()
+            .filter(|it| matches!(it.work, DiskWork::Grow(_))),
+    );
+    let mut found = BTreeMap::new();
+    if growing.is_empty() {
+        return Ok(found);
     }
-    found
+    let mut table = system.read(Path::new(TCP)).map_err(file_error(TCP))?;
+    // It is missing if IPv6 is switched off.
+    table.extend(read(system, TCP6)?.unwrap_or_default());
+    let table = String::from_utf8_lossy(&table);
+    for job in growing {
+        let ports = Vec::from_iter(job.sites.iter().map(|site| site.address.port()));
+        found.insert(job.id, established(&table, &ports));
+    }
+    Ok(found)
 }
 
 /// Both ends of each connection in the kernel's table that has one of these ports.
-fn established(table: &str, ports: &[u16]) -> Vec<String> {
+fn established(table: &str, ports: &[u16]) -> BTreeSet<String> {
     const ESTABLISHED: &str = "01";
     let has_port = |end: &str| {
         ports
             .iter()
             .any(|port| end.ends_with(&format!(":{port:04X}")))
     };
-    let mut connections = Vec::new();
+    let mut connections = BTreeSet::new();
     for line in table.lines() {
         if let [_, own, other, ESTABLISHED, ..] = Vec::from_iter(line.split_whitespace())[..]
             && (has_port(own) || has_port(other))
         {
-            connections.push(format!("{own} {other}"));
+            connections.insert(format!("{own} {other}"));
         }
     }
     connections
