@@ -2,7 +2,7 @@
 
 use super::lvm;
 use super::steps::query;
-use crate::core::disk::job::{DiskImage, DiskJob, DiskWork};
+use crate::core::disk::job::DiskImage;
 use crate::core::disk::volume::{LvmVolume, VolumeName};
 use crate::core::message::Message;
 use crate::core::size::Size;
@@ -10,7 +10,6 @@ use crate::host::observe::block_layers::written_sectors;
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
 use crate::system::System;
-use std::io::ErrorKind;
 use std::path::Path;
 
 /// How files begin that would have to be unpacked or converted.
@@ -61,22 +60,6 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
         size,
         version,
     })
-}
-
-/// The paths of the jobs' images, except those that are known to be gone.
-pub(super) fn present(system: &dyn System, jobs: &[DiskJob]) -> Vec<String> {
-    let mut paths = Vec::new();
-    for job in jobs {
-        if let DiskWork::Add(disk) = &job.work
-            && let Some(image) = &disk.image
-        {
-            let access = system.access(Path::new(&image.path));
-            if !access.is_err_and(|why| why.kind() == ErrorKind::NotFound) {
-                paths.push(image.path.clone());
-            }
-        }
-    }
-    paths
 }
 
 /// A volume has no time of its last change, but the kernel counts its writes since the boot.

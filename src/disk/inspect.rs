@@ -65,7 +65,6 @@ pub(super) fn inspect(
             .collect(),
         last_fills: BTreeMap::new(),
         connections: BTreeMap::new(),
-        present_images: Vec::new(),
         can_rehearse: true,
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
@@ -107,7 +106,6 @@ pub(super) fn inspect(
     host.peers = known_hosts(system, &host);
     host.last_fills = fill::last_fills(system, &host.jobs);
     host.connections = verify::connections(system, &host.jobs)?;
-    host.present_images = image::present(system, &host.jobs);
     add_files(system, &mut host)?;
     add_metadata(system, &mut host);
     host.inconsistent_volumes = inconsistent_volumes(system, &host);

@@ -218,10 +218,11 @@ fn check_copy_is_current(
 ) -> CommandResult<()> {
     let is_current = match examine_image(&copied.path, host, hosts) {
         Ok(image) => image.is_same_as(copied),
-        Err(_) => hosts
-            .survey
-            .find(host)
-            .is_some_and(|it| !it.present_images.contains(&copied.path)),
+        // These are the words of `stat`, which are all that a host with 0.6.0 sends.
+        Err(failure) => {
+            let why = failure.text().english();
+            why.contains("cannot stat") && why.contains("No such file")
+        }
     };
     if !is_current {
         return Err(refused(msg!(

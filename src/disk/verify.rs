@@ -73,7 +73,10 @@ pub(super) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> CommandRe
         .flat_map(|it| &it.peers);
     if matches!(job.work, DiskWork::Grow(_)) && peers.any(|peer| peer.differing_kib() > 0) {
         let text = msg!("The replicas of {} differ.", resource);
-        return Err(failed(text).with_advice(OwnCommand::StatusOfFleet.as_see()));
+        let hint = msg!("That may be the new space, if DRBD has added it at a reconnect.");
+        return Err(
+            failed(msg!("{}\n{}", text, hint)).with_advice(OwnCommand::StatusOfFleet.as_see())
+        );
     }
     Ok(())
 }
@@ -92,6 +95,9 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
     }
     let connections = hosts.survey.connections(job);
     if !is_under_way {
+        // DRBD 8.4 can grow at a connect on only one host, which marks the new space. A verify
+        // would break the connection when it gets there.
+        check_nothing_differs(job, &hosts.survey)?;
         do_tasks(hosts, job, &[(site.host.clone(), DiskStep::Verify)]).map_err(cannot_compare)?;
     }
     context.out(msg!("Comparing the replicas of {} ...", resource));

@@ -16,7 +16,7 @@ pub(crate) struct RateOption {
 }
 
 /// By default a resync yields to any request of the guest, down to 250 KiB/s, and has only 50 KiB
-/// under way. Under a reader, these values made it seven times as fast.
+/// under way. `tests/real/README.md` has the measurements.
 pub(crate) const RATE_OPTIONS: [RateOption; 2] = [
     RateOption {
         name: "c-min-rate",

@@ -92,9 +92,6 @@ pub(crate) struct HostDisks {
     /// The TCP connections of each growing disk, by the id of its job.
     #[serde(default)]
     pub connections: BTreeMap<u32, BTreeSet<String>>,
-    /// The paths of the jobs' images, except those that are known to be gone from this host.
-    #[serde(default)]
-    pub present_images: Vec<String>,
     /// It has at least 0.7.0. So it rehearses a plan, and knows [`DiskStep::NoteVerified`] and
     /// [`DiskStep::RaiseResyncRate`].
     #[serde(default)]

@@ -439,18 +439,14 @@ impl System for SimSystem<'_> {
 
     fn access(&self, path: &Path) -> io::Result<FileAccess> {
         let path = path.to_string_lossy();
-        self.lab.with(|f| {
-            match f
-                .resolve_stacked(&self.host, &path)
-                .or_else(|| f.resolve_storage(&self.host, &path))
-            {
+        self.lab
+            .with(|f| match f.resolve_stacked(&self.host, &path) {
                 Some(_) => Ok(FileAccess {
                     mode: 0o660,
                     has_foreign_owner: false,
                 }),
                 None => f.host(&self.host).files.access(&path),
-            }
-        })
+            })
     }
 
     fn resolve(&self, path: &Path) -> io::Result<String> {

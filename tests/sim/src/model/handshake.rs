@@ -204,6 +204,9 @@ impl Fleet {
             }
         }
         self.log(format!("{a}–{b}: {resource} connected"));
+        if target.is_none() && are_compared && !is_v9 && ends.iter().any(End::is_primary) {
+            self.grow_without_resync(resource, a, b);
+        }
         match target {
             Some(target) if comparison == Comparison::SplitBrain => {
                 self.begin_sync(resource, target.peer, target.host)

@@ -268,6 +268,25 @@ impl Fleet {
         Some(vec![0, 0, 0, flags, 0x83, 0x74, 0x02, 0x6b])
     }
 
+    /// A Primary of DRBD 8 takes all of its volumes when it connects: "No resync, but 8448 bits in
+    /// bitmap!" Real hosts may need a second connect until both have the new size.
+    pub(crate) fn grow_without_resync(&mut self, name: &str, a: &str, b: &str) {
+        let before = self.resource(name).expect("a resource").bytes;
+        if before == 0 {
+            return;
+        }
+        let bytes = self.possible_bytes(a, name);
+        // The volumes of `storage` have a part of an extent to spare.
+        if bytes <= before + EXTENT_BYTES {
+            return;
+        }
+        self.resource_mut(name).expect("a resource").bytes = bytes;
+        for (host, peer) in [(a, b), (b, a)] {
+            self.change_volumes(host, name, |it| it.metadata_end = Some(it.bytes));
+            self.link_mut(host, name, peer).expect("a link").differing += (bytes - before) >> 10;
+        }
+    }
+
     pub(crate) fn finish_resizes(&mut self) {
         let clock = self.clock;
         for pending in Vec::from_iter(self.pending_resizes.extract_if(.., |it| it.due <= clock)) {
