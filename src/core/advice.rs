@@ -34,6 +34,33 @@ impl Advice {
         OwnCommand::failover(domu).as_fix_if(msg!("{} is dead", host))
     }
 
+    /// `absent` are all hosts of the domU that are missing. A failover implies one dead host, so
+    /// several have to be named.
+    pub(crate) fn failover_without(
+        host: impl ToMessage,
+        absent: &[HostName],
+        domu: &DomuName,
+    ) -> Advice {
+        if absent.len() < 2 {
+            return Advice::failover_if_dead(host, domu);
+        }
+        let failover = OwnCommand::Failover {
+            domu,
+            dead: absent,
+            reason: None,
+        };
+        failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
+    }
+
+    /// The same `If`, with these commands before its own.
+    pub(crate) fn preceded_by(self, mut commands: Vec<String>) -> Advice {
+        let Advice::If(condition, command) = self else {
+            return self;
+        };
+        commands.push(command);
+        Advice::If(condition, join(commands, "; "))
+    }
+
     pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
         OwnCommand::failover_fleet(host).as_fix_if(msg!("{} is dead", host))
     }

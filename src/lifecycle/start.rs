@@ -5,11 +5,12 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Domu, Fleet, Problem};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Problem};
+use crate::core::lifecycle::configs;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::HostRecords;
@@ -189,13 +190,22 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     // maintenance, the advice adds that this has to end first.
     let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
     let advice = match domu.on(home) {
-        Some(on_home) => on_home.advice_to_bring_here(reverse),
+        Some(on_home) => correction_of_config(here, on_home)
+            .unwrap_or_else(|| on_home.advice_to_bring_here(reverse)),
         None => reverse.on(home),
     };
     let indent = 2;
     context
         .console
         .print_with_advice(To::Warning, &text, &[advice], indent);
+}
+
+/// The domU cannot go home while the config there lacks one of the disks that it has here.
+fn correction_of_config(here: &DomuOnHost<'_>, home: &DomuOnHost<'_>) -> Option<Advice> {
+    let (here, home) = (here.snapshot?, home.snapshot?);
+    let missing = configs::missing_disks(here, home);
+    let (_, advice) = configs::describe_missing_disks(home, home.config.found()?, &missing);
+    (!missing.is_empty()).then_some(advice)
 }
 
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.

@@ -63,6 +63,9 @@ pub(super) fn run(
         report
             .problems
             .extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
+        report
+            .problems
+            .extend(fleet.unknown_guest_problems(&all_domus, is_shown));
         let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
             Subject::Host(host) => is_selected(host, args.host.as_ref()),
             _ => true,

@@ -2,11 +2,9 @@
 
 use super::FailoverRefusal;
 use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::fleet::is_useless_migration_domain;
-use crate::core::names::{HostName, join};
+use crate::core::fleet::{DomuOnHost, is_useless_migration_domain};
+use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::msg;
 
 /// Which domains of the domU this host has before a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +36,6 @@ pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
             commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
         }
     }
-    commands.push(OwnCommand::failover(&here.domu).to_string());
-    Advice::If(msg!("{} is dead", host), join(commands, "; "))
+    let absent = DomuOnHost::of(here).absent_hosts_not_declared_dead();
+    Advice::failover_without(host, &absent, &here.domu).preceded_by(commands)
 }

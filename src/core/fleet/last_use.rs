@@ -9,11 +9,12 @@ use super::hosts::{AnswerStatus, Fleet};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::drbd::Role;
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::last_primary::LastPrimary;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
+use std::collections::BTreeSet;
 
 impl Fleet {
     /// A critical problem for each unclaimed resource. `counts` selects the missing hosts. The
@@ -37,6 +38,51 @@ impl Fleet {
                     let note = self.note_of_unclaimed(name, host, &inventory.host);
                     problems.push(Diagnostic::new(subject, Severity::Critical, note));
                 }
+            }
+        }
+        problems
+    }
+
+    /// A problem for each missing host from which no list has ever come, if it may have been using a
+    /// resource. `listed` are the domUs that have a verdict.
+    pub(crate) fn unknown_guest_problems(
+        &self,
+        listed: &[Domu<'_>],
+        counts: impl Fn(&HostName) -> bool,
+    ) -> Vec<Diagnostic> {
+        let inventories = self.inventories();
+        let disks = listed.iter().flat_map(Domu::disks);
+        let judged = BTreeSet::from_iter(disks.filter(|it| !it.is_shared()).map(|it| it.name()));
+        let mut problems = Vec::new();
+        for (host, _) in self.missing_hosts() {
+            let mut senders = inventories.iter().flat_map(|it| it.received_lists.keys());
+            let is_known = senders.any(|sender| sender.same_host(host));
+            if is_known || !counts(host) || !self.may_be_dead(host) {
+                continue;
+            }
+            let mut resources = BTreeSet::new();
+            for standby in &inventories {
+                for configured in &standby.configured {
+                    let name = &configured.resource;
+                    if !judged.contains(name) && may_have_used(host, configured, standby) {
+                        resources.insert(name);
+                    }
+                }
+            }
+            if !resources.is_empty() {
+                let what = msg!(
+                    "has never sent its list of domUs, so any that it ran on DRBD {} may be down",
+                    join(resources, ", ")
+                );
+                let advice = msg!(
+                    "Fail each of them over. If no domU needs a resource, take it out of drbd.conf."
+                );
+                let subject = Subject::Host(host.clone());
+                problems.push(Diagnostic::new(
+                    subject,
+                    Severity::Unknown,
+                    Note::new(what, [Advice::Do(advice)]),
+                ));
             }
         }
         problems
@@ -80,6 +126,25 @@ impl Fleet {
             }
         }
         unclaimed
+    }
+}
+
+/// Whether `host` may have had a guest on this resource of `standby`, of which no role tells.
+fn may_have_used(host: &HostName, configured: &ResourceConfig, standby: &Inventory) -> bool {
+    let name = &configured.resource;
+    let replica = standby.replica(name).filter(|it| it.is_up());
+    if !configured.may_have_host(host) || replica.is_some_and(Replica::is_connected) {
+        return false;
+    }
+    let is_primary_here = replica.is_some_and(|it| it.role == Role::Primary);
+    match (
+        is_primary_here,
+        replica.is_some_and(Replica::peer_is_primary),
+    ) {
+        (true, true) => false,
+        (false, false) => !standby.last_primaries.contains_key(name),
+        // On a shared resource, the failover has named each volume that it had to leave.
+        _ => configured.options.two_primaries && !standby.has_declared_dead(host),
     }
 }
 

@@ -97,8 +97,9 @@ impl<'a> Domu<'a> {
                 _ => LinkFix::RepairLink,
             };
         }
-        // Nothing is known of the other host, so it may have died with the domU.
-        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) {
+        // Nothing is known of the other host, so it may have died with the domU. A failover needs
+        // a disk here.
+        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) && !disk.has_failed() {
             LinkFix::Failover
         } else {
             LinkFix::Nothing

@@ -13,6 +13,7 @@ use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
+use crate::core::status_file::MigrationState;
 use crate::msg;
 
 /// The proof that DRBD's view of the peers gives, or why it gives none.
@@ -133,25 +134,28 @@ pub(in crate::core::start) fn objection_to_peer(
     }
 }
 
-/// The failover without `host`. It implies one dead host, so several have to be named.
+/// The failover without `host`. While the home is up, it has to be typed there.
 fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host: &str) -> Advice {
-    let mut dead = Vec::new();
+    let visit = facts
+        .state_entry
+        .filter(|entry| entry.state == MigrationState::Visiting);
+    let home = visit.map(|entry| entry.home.as_ref().unwrap_or(&entry.host));
+    let has_its_disks = |peer: &Peer| peer.volumes.iter().all(|it| !it.disk.is_lost());
+    let (mut dead, mut living_home) = (Vec::new(), None);
     if let Some(replica) = facts.replica(&configured.resource) {
         for link in links(replica, Some(configured)) {
             if !link.is_connected() && absent::answer_of(facts, &link).is_none() {
                 dead.extend(link.host().cloned());
+            } else if link.is_connected() && link.peer.is_some_and(has_its_disks) {
+                living_home = living_home.or(home.filter(|home| link.leads_only_to(home)));
             }
         }
     }
-    if dead.len() < 2 {
-        return Advice::failover_if_dead(host, facts.domu);
+    let advice = Advice::failover_without(host, &dead, facts.domu);
+    match living_home {
+        Some(home) => advice.on(home),
+        None => advice,
     }
-    let failover = OwnCommand::Failover {
-        domu: facts.domu,
-        dead: &dead,
-        reason: None,
-    };
-    failover.as_fix_if(msg!("{} are all dead", join(&dead, ", ")))
 }
 
 /// The objection to a peer to which DRBD does not try to connect.

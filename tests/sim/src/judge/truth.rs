@@ -226,6 +226,15 @@ pub fn is_mirrored(fleet: &Fleet, guest: &str) -> bool {
     })
 }
 
+/// Two guests write to one disk on DRBD.
+fn has_second_writer(fleet: &Fleet) -> bool {
+    let mut written = BTreeSet::new();
+    let domains = fleet.hosts.values().flat_map(|host| &host.domains);
+    let disks = domains.flat_map(|domain| &domain.disks);
+    let mut paths = disks.filter(|disk| disk.writable && disk.open);
+    paths.any(|disk| !written.insert(&disk.target))
+}
+
 /// Each guest works or was stopped, its disks are replicated on the same hosts, and nothing is left
 /// of a migration.
 pub fn is_healthy(fleet: &Fleet) -> bool {
@@ -251,6 +260,7 @@ pub fn is_healthy(fleet: &Fleet) -> bool {
     guests.extend(fleet.guests.keys().cloned());
     is_whole(fleet)
         && guests.iter().all(is_in_order)
+        && !has_second_writer(fleet)
         && fleet.resources.iter().all(is_replicated)
         && fleet.resources.iter().all(is_as_configured)
 }
