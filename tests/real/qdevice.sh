@@ -14,10 +14,8 @@ two_networks() {
 }
 
 third_runs_qnetd() {
-	rm -f "$RUN"/corosync-qnetd_*.deb
-	(cd "$RUN" && apt-get download -qq corosync-qnetd) || fail "corosync-qnetd cannot be downloaded"
-	cat "$RUN"/corosync-qnetd_*.deb | dom0 c 'cat >/root/qnetd.deb'
-	on c 'sh /root/checkout/symlinks.sh uninstall >/dev/null && dpkg -i /root/qnetd.deb && systemctl start corosync-qnetd'
+	installs c corosync-qnetd
+	on c 'sh /root/checkout/symlinks.sh uninstall >/dev/null && systemctl start corosync-qnetd'
 	gives 0
 	in_the_pair everywhere 'rm -f /root/.ssh/xen-migrate-*'
 }

@@ -39,20 +39,25 @@ is_refused_unchanged() { # host command words
 	[ "$(storage_state)" = "$before" ] || fail "the refused command has changed something"
 }
 
-# Resyncs all of the disk from dom0-a, where it is read meanwhile. Leaves in $rate the KiB/s of the first 15 seconds, or of the whole if it
-# ends sooner. The reader's latency is in the log.
-resync_rate_under_a_reader() { # resource
+# Resyncs all of the disk from dom0-a, where it is read meanwhile unless `idle` is given. Leaves in $rate the KiB/s of the first 15 seconds,
+# or of the whole if it ends sooner, and in $latency the mean milliseconds of a read.
+measures_a_resync() { # resource [idle]
 	# shellcheck disable=SC2016
-	on a "resource=$1; "'left() { drbdsetup events2 --now --statistics $resource | grep -oP "out-of-sync:\K\d+"; }
-		(while :; do dd if=$(drbdadm sh-dev $resource) of=/dev/null bs=64k count=256 iflag=direct; done) >/run/reads 2>&1 &
+	on a "resource=$1 idle=${2:-}; "'left() { drbdsetup events2 --now --statistics $resource | grep -oP "out-of-sync:\K\d+"; }
+		now() { echo $((${EPOCHREALTIME/./} / 1000)); }
+		device=$(drbdadm sh-dev $resource)
+		drbdadm invalidate-remote $resource || exit
+		(while [ -z "$idle" ]; do dd if=$device of=/dev/null bs=64k iflag=direct; done) >/run/reads 2>&1 &
 		reader=$!
-		drbdadm invalidate-remote $resource && sleep 1 && first=$(left) && begin=$SECONDS
-		while sleep 1; [ $((SECONDS - begin)) -lt 15 ] && [ $(left) -gt 0 ]; do :; done
-		echo "rate $(((first - $(left)) / (SECONDS - begin)))"
-		kill $reader
-		echo "256 reads of 64 KiB:"; grep copied /run/reads | tail -3'
+		sleep 1 && first=$(left) && begin=$(now)
+		while sleep 1; last=$(left); took=$(($(now) - begin)); [ $took -lt 15000 ] && [ $last -gt 0 ]; do :; done
+		echo "rate $(((first - last) * 1000 / took))"
+		[ -n "$idle" ] || { pkill -USR1 -P $reader; sleep 0.5; kill $reader $(pgrep -P $reader); }
+		awk "/copied/ { s += \$(NF - 3); n += \$1 / 65536 } END { if (n) printf \"latency %.1f\n\", 1000 * s / n }" /run/reads'
 	gives 0 rate
 	rate=$(sed -n 's/^rate //p' <<<"$out")
+	latency=$(sed -n 's/^latency //p' <<<"$out")
+	until_on b "! drbdsetup events2 --now $1 | grep -q Inconsistent || ! sleep 2" || fail "the resync does not end"
 }
 
 # A Dom0 loses its power as soon as the condition holds there, while the command runs on another. Leaves the command's $rc.

@@ -23,16 +23,13 @@ everywhere sync
 writes_on a
 volume_has_all a b
 
-say "--- a resync under a reader is at least three times as fast as with DRBD's defaults"
-resync_rate_under_a_reader web
+say "--- a resync under a reader, with our options and with DRBD's defaults"
+measures_a_resync web
 ours=$rate
-until_on b '! drbdsetup events2 --now web | grep -q Inconsistent' || fail "the resync does not end"
 # From here on the resource is like one that was made by hand.
 together 'a b' 0 'sed -i "/c-min-rate/d; /c-fill-target/d" /etc/drbd.d/web.res && drbdadm adjust web && sync'
-resync_rate_under_a_reader web
+measures_a_resync web
 say "ours: $ours KiB/s, DRBD's defaults: $rate KiB/s"
-[ "$ours" -ge $((3 * rate)) ] || fail "our options give $ours KiB/s, and the defaults $rate"
-until_on b '! drbdsetup events2 --now web | grep -q Inconsistent' || fail "the resync does not end"
 
 say "--- a host with sectors of 4 KiB, and a backup's snapshot, are refused"
 # shellcheck disable=SC2016
@@ -61,7 +58,16 @@ on a 'xen-migrate status'
 gives 0 'xen-migrate disk grow web'
 boots_with_volumes b
 on a "$grow"
-gives 0 Comparing
+if [ "$rc" = 1 ]; then
+	# DRBD has grown by itself at the connect, and has not copied the new space. 8.4 marks it, and with 9 only the verify finds it.
+	gives 1 'may be the new space'
+	on a 'xen-migrate status --fleet'
+	on a "$(sed -n 's/.*If the disk of dom0-a is sound: //p' <<<"$out") && drbdadm wait-connect web && $grow"
+fi
+gives 0 'now has'
+# shellcheck disable=SC2016
+on a 'dmesg | grep "drbd1.*Online verify *done" && dmesg | grep -oP "Out of sync: start=\K\d+" | awk "\$1 < 256 * 2048 { exit 1 }"'
+gives 0
 writes_on a
 on a "$grow && [ \$(xenstore-read backend/vbd/\$(xl domid web)/51712/sectors) -ge 589824 ]"
 gives 0 'Nothing to do'
@@ -97,3 +103,6 @@ verify_finds_nothing c web
 volume_has_all a c
 came_up_on a
 ran_once
+
+# This comes last, so that a slow machine hides nothing else.
+[ "$ours" -ge $((3 * rate)) ] || fail "our options give $ours KiB/s, and the defaults $rate"

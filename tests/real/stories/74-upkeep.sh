@@ -1,10 +1,15 @@
-# The cluster's packages are reinstalled under a writing domU, the standby reboots, and the home loses its power. Only that restarts the domU
+# The cluster's packages are reinstalled and upgraded under a writing domU, the standby reboots, and the home loses its power. Only that restarts the domU
 # Needs: three Dom0s, DRBD 8.4, systemd
 # shellcheck shell=bash disable=SC2154
 spends_the_pair
 in_the_pair from_the_package
 root_ssh_from b
 third_runs_qnetd
+installs a needrestart
+cluster_packages=(corosync-qdevice corosync pacemaker sbd)
+download_for a installed "${cluster_packages[@]}"
+for host in a b; do send_folder $host installed; done
+offers_upgrades a "${cluster_packages[@]}" libc6 libqb100
 two_networks
 boots_by_itself a b
 mirrored_domu web a b
@@ -13,20 +18,30 @@ gives 0 'The cluster is running'
 in_the_pair takes_the_printed_handlers
 pair_is_whole
 
-mkdir -p "$RUN/upkeep"
-rm -f "$RUN"/upkeep/*.deb
-(cd "$RUN/upkeep" && apt-get download -qq corosync corosync-qdevice pacemaker sbd) || fail "the packages cannot be downloaded"
-for host in a b; do
-	tar -C "$RUN" -c upkeep | dom0 $host 'tar -C /root -x' || fail "dom0-$host does not take the packages"
-	# One by one first: a start of Pacemaker would hide a qdevice that has stayed stopped.
-	for packages in upkeep/{corosync-qdevice,corosync,pacemaker,sbd}_'*' xen-drbd.deb 'upkeep/* xen-drbd.deb'; do
-		say "--- dom0-$host reinstalls $packages"
-		on $host "cd /root && dpkg -i --force-confold $packages"
-		gives 0
-		pair_is_whole
-		writes_on a
-	done
-done
+reinstalls() { # host packages
+	say "--- dom0-$1 reinstalls $2"
+	on "$1" "dpkg -i $2"
+	gives 0
+	pair_is_whole
+	writes_on a
+}
+# One by one first: a start of Pacemaker would hide a qdevice that has stayed stopped.
+for package in "${cluster_packages[@]}"; do reinstalls a "/srv/installed/${package}_*"; done
+reinstalls b '/srv/installed/*.deb /root/xen-drbd.deb'
+
+say "--- the home gets new libraries, and needrestart leaves the cluster alone"
+daemons="systemctl show -p MainPID ${cluster_packages[*]}"
+on a "$daemons >/run/daemons"
+types_apt a 'install libc6 libqb100'
+gives 0 'Service restarts being deferred'
+on a "$daemons | cmp - /run/daemons"
+gives 0
+
+say "--- the home upgrades all the rest"
+types_apt a upgrade
+gives 0 'Setting up corosync-qdevice' 'Setting up pacemaker' 'Setting up sbd' 'Setting up xen-drbd'
+pair_is_whole
+writes_on a
 came_up_on a
 
 say "--- the standby reboots"
