@@ -10,19 +10,15 @@ use crate::core::disk::survey::Survey;
 use crate::core::drbd::layout::Site;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::message::Message;
-use crate::host::act::services::{file_error, read};
+use crate::host::act::services::read;
 use crate::host::observe::hostname;
 use crate::host::store::growing_disks;
 use crate::msg;
 use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 /// DRBD's progress is in hundredths of a percent.
 const ALL_DONE: u64 = 10_000;
-
-const TCP: &str = "/proc/net/tcp";
-const TCP6: &str = "/proc/net/tcp6";
 
 pub(super) fn is_owed(system: &dyn System, job: &DiskJob) -> bool {
     growing_disks::owed_verify(system, &job.resource).is_some()
@@ -161,9 +157,11 @@ pub(super) fn connections(
     if growing.is_empty() {
         return Ok(found);
     }
-    let mut table = system.read(Path::new(TCP)).map_err(file_error(TCP))?;
-    // It is missing if IPv6 is switched off.
-    table.extend(read(system, TCP6)?.unwrap_or_default());
+    let mut table = Vec::new();
+    for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
+        // A kernel without that protocol has no table.
+        table.extend(read(system, path)?.unwrap_or_default());
+    }
     let table = String::from_utf8_lossy(&table);
     for job in growing {
         let ports = Vec::from_iter(job.sites.iter().map(|site| site.address.port()));
