@@ -18,16 +18,16 @@ gives 0 'The cluster is running'
 in_the_pair takes_the_printed_handlers
 pair_is_whole
 
-reinstalls() { # host packages
-	say "--- dom0-$1 reinstalls $2"
-	on "$1" "dpkg -i $2"
-	gives 0
-	pair_is_whole
-	writes_on a
-}
-# One by one first: a start of Pacemaker would hide a qdevice that has stayed stopped.
-for package in "${cluster_packages[@]}"; do reinstalls a "/srv/installed/${package}_*"; done
-reinstalls b '/srv/installed/*.deb /root/xen-drbd.deb'
+for host in a b; do
+	# One by one first: a start of Pacemaker would hide a qdevice that has stayed stopped.
+	for packages in "${cluster_packages[@]/%/_*}" /root/xen-drbd.deb '*.deb /root/xen-drbd.deb'; do
+		say "--- dom0-$host reinstalls $packages"
+		on $host "cd /srv/installed && dpkg -i $packages"
+		gives 0
+		pair_is_whole
+		writes_on a
+	done
+done
 
 say "--- the home gets new libraries, and needrestart leaves the cluster alone"
 daemons="systemctl show -p MainPID ${cluster_packages[*]}"
