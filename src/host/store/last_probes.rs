@@ -11,6 +11,7 @@ use crate::core::failover::LastProbe;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, has_host};
 use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::cache;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;
@@ -96,8 +97,7 @@ pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
 }
 
 fn read(system: &dyn System) -> Vec<LastProbe> {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
+    cache::read(system, PATH)
 }
 
 fn update(system: &dyn System, change: impl FnOnce(&mut Vec<LastProbe>)) {

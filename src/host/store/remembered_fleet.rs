@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crate::core::names::HostName;
 use crate::core::remembered_fleet::RememberedFleet;
+use crate::host::store::cache;
 use crate::system::System;
 
 const PATH: &str = "/var/lib/xen-migrate/fleet.json";
 
 pub(crate) fn read(system: &dyn System) -> RememberedFleet {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
+    cache::read(system, PATH)
 }
 
 /// Changes the records, and returns them. A failure to save them is ignored.

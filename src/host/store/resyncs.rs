@@ -5,6 +5,7 @@ use crate::core::drbd::Replica;
 use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs};
 use crate::core::names::ResourceName;
 use crate::core::status_file::Moment;
+use crate::host::store::cache;
 use crate::system::System;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -31,6 +32,5 @@ pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
 
 /// Reads the last progress. Without a readable file, the watch begins again.
 fn read(system: &dyn System) -> Vec<ResyncProgress> {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
+    cache::read(system, PATH)
 }

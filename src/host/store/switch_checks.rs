@@ -5,6 +5,7 @@ use crate::core::message::Message;
 use crate::core::power::agent::Order;
 use crate::core::power::{PowerTable, Way};
 use crate::core::protocol::hex;
+use crate::host::store::cache;
 use crate::msg;
 use crate::system::System;
 use sha2::{Digest, Sha256};
@@ -18,8 +19,7 @@ pub(crate) struct SwitchChecks(BTreeMap<String, WayCheck>);
 
 impl SwitchChecks {
     pub(crate) fn read(system: &dyn System) -> SwitchChecks {
-        let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-        SwitchChecks(serde_json::from_slice(&bytes).unwrap_or_default())
+        SwitchChecks(cache::read(system, PATH))
     }
 
     pub(crate) fn of(&self, way: &Way) -> Option<&WayCheck> {
