@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # More words for a story that takes its commands from the manual's pages, and has a whole Debian as its guest.
 
-GUEST_ADDRESS=192.0.2.50
+DHCP_ADDRESS=192.0.2.50
 
 # The names of these Dom0s, sizes that emulation can copy, the local mirror, and answers where there is no terminal.
 for_this_pair() {
@@ -49,12 +49,12 @@ empty_hosts() {
 	tar -C "$CACHE/mirror" -c . | dom0 a 'tar -C /srv/debian -x' || fail "dom0-a does not take the packages"
 	tar -C "$CACHE/mirror" -c tools | dom0 b 'tar -C /srv/debian -x' || fail "dom0-b does not take the packages"
 	on a "dpkg -i /srv/debian/tools/{debootstrap,wget,libpsl}* && : >/run/leases &&
-		printf '%s\n' 'interface xenbr0' 'start $GUEST_ADDRESS' 'end $GUEST_ADDRESS' 'max_leases 1' 'lease_file /run/leases' \
+		printf '%s\n' 'interface xenbr0' 'start $DHCP_ADDRESS' 'end $DHCP_ADDRESS' 'max_leases 1' 'lease_file /run/leases' \
 			'option subnet 255.255.255.0' >/run/udhcpd.conf && busybox udhcpd /run/udhcpd.conf"
 	gives 0
 }
 
 in_the_guest() { # command
-	until_on a "ping -c 1 $GUEST_ADDRESS >/dev/null && : 2>/dev/null </dev/tcp/$GUEST_ADDRESS/22 || ! sleep 5" || fail "the guest does not answer"
-	on a "ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new $GUEST_ADDRESS '$1'"
+	until_on a "ping -c 1 $DHCP_ADDRESS >/dev/null && : 2>/dev/null </dev/tcp/$DHCP_ADDRESS/22 || ! sleep 5" || fail "the guest does not answer"
+	on a "ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new $DHCP_ADDRESS '$1'"
 }

@@ -7,5 +7,6 @@ mod backup;
 mod docs;
 mod french;
 mod package;
+mod real;
 mod recipes;
 mod scenarios;
