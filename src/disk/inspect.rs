@@ -367,14 +367,18 @@ pub(super) fn busy_domus<'a>(
 ) -> Result<Vec<DomuName>, Message> {
     let state_file = status_file::read(system, us)?;
     let is_busy = |domu: &&DomuName| {
-        let locks = [
-            domu_lock::lock_name(domu),
-            domu_lock::receive_lock_name(domu),
-        ];
-        locks.iter().any(|lock| system.lock_holder(lock).is_some())
+        is_locked(system, domu)
             || state_file
                 .state_entry(domu)
                 .is_some_and(|it| it.state.is_in_flight())
     };
     Ok(domus.into_iter().filter(is_busy).cloned().collect())
+}
+
+pub(super) fn is_locked(system: &dyn System, domu: &DomuName) -> bool {
+    let locks = [
+        domu_lock::lock_name(domu),
+        domu_lock::receive_lock_name(domu),
+    ];
+    locks.iter().any(|lock| system.lock_holder(lock).is_some())
 }

@@ -3,11 +3,11 @@
 
 use super::trial::{self, Hardware, Trial};
 use super::{fill, image, inspect, old_hosts, rehearsal, resync_rate, steps, verify};
-use crate::core::disk::checks::check_no_job_clashes;
+use crate::core::disk::checks::clashing_job;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::message::{Message, ToMessage};
+use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::size::Size;
 use crate::core::stored_note::StoredMessage;
@@ -178,7 +178,12 @@ fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
     let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
     for job in jobs {
-        check_no_job_clashes(job, &us, &others).map_err(|why| why.to_message())?;
+        if let Some(other) = clashing_job(job, &us, &others) {
+            return Err(msg!(
+                "The work on the disk {} is not finished.",
+                other.resource
+            ));
+        }
         let is_unwatched = |it: &DiskJob| it.name() == job.name() && !it.is_watched;
         if verify::is_owed(system, job) || (job.is_watched && others.iter().any(is_unwatched)) {
             verify::watch(system, job, true)?;
@@ -202,6 +207,14 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
             old_hosts::remember(system, job, !has_old_host_left)?;
             // The new standby needs the domU's config.
             standby::send::sync_after_command(context);
+        }
+        // The other jobs on the disk go on without the host that has left, and will not end here.
+        (DiskWork::Move(_), None) => {
+            for other in disk_jobs::read_all::<DiskJob>(system) {
+                if other.resource == job.resource && other.id != job.id {
+                    end_job(system, &other)?;
+                }
+            }
         }
         _ => {}
     }

@@ -1,7 +1,9 @@
 //! Does one [`DiskStep`] on this host. The survey on which it was decided is some seconds old, so a
 //! step that could lose data looks again.
 
-use super::inspect::{busy_domus, device_size, metadata_format, read_drbd, was_never_written};
+use super::inspect::{
+    busy_domus, device_size, is_locked, metadata_format, read_drbd, was_never_written,
+};
 use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::disk::edit::{FileChange, FileText};
 use crate::core::disk::job::{DiskJob, DiskStep};
@@ -260,10 +262,13 @@ impl JobOnHost<'_> {
     /// The file goes first. From then on nothing can start here, whatever interrupts the step.
     fn leave(&self, change: Option<&FileChange>) -> Result<(), Message> {
         if let Some(change) = change {
-            if let Some(domu) = busy_domus(self.system, &self.us, &self.job.domus)?.first() {
+            let mut busy = busy_domus(self.system, &self.us, &self.job.domus)?;
+            let replica = self.replica()?;
+            // An old copy never connects again, so no `recover` can end its interrupted migration.
+            busy.retain(|domu| replica.has_connected_peer() || is_locked(self.system, domu));
+            if let Some(domu) = busy.first() {
                 return Err(busy_domu(domu, &self.us));
             }
-            let replica = self.replica()?;
             let is_only_copy = replica.is_connected()
                 && !replica.peers.iter().any(|peer| {
                     peer.volumes

@@ -6,7 +6,6 @@ use super::progress::DiskProgress;
 use super::serve::DiskOrder;
 use super::{output, refused, unchanged, verify};
 use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
 use crate::core::disk::{cancel, next_step};
@@ -86,10 +85,8 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
             );
             let mut advice = vec![again];
             // After a failed step the survey is out of date, but `cancel` looks again.
-            let is_held_up = next_step(job, &hosts.survey).is_err();
-            if is_held_up && cancel::plan(|it| it.id == job.id, &hosts.survey).is_ok() {
-                let cancel = OwnCommand::CancelDiskJob(&job.resource);
-                advice.push(cancel.as_fix_if(msg!("it is no longer wanted")));
+            if next_step(job, &hosts.survey).is_err() {
+                advice.extend(cancel::advice(job, &hosts.survey));
             }
             return Err(Failure::of_note(Exit::Failed, Note::new(text, advice)));
         }

@@ -42,6 +42,12 @@ pub(crate) fn plan(
     Ok(removals)
 }
 
+/// The advice to give up the job, unless that would be refused.
+pub(crate) fn advice(job: &DiskJob, survey: &Survey) -> Option<Advice> {
+    plan(|it| it.resource == job.resource, survey).ok()?;
+    Some(OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")))
+}
+
 fn with_way_on(why: Note, job: &DiskJob) -> Note {
     let what = msg!(
         "The work on the disk {} cannot be given up: {}",

@@ -1,9 +1,10 @@
 //! What every new job must pass, whatever its work.
 
+use super::cancel;
 use super::job::DiskJob;
+use super::plan::check_hosts_answer;
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::terms::ALGORITHMS;
@@ -72,6 +73,9 @@ pub(super) fn check_hosts(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
             continue;
         }
         check_is_free(job, new, host)?;
+        if let Some(other) = clashing_job(job, &host.host, &host.jobs) {
+            return Err(unfinished(other, survey));
+        }
         for other in job.sites.iter().filter(|site| site.host != new.host) {
             check_are_alike(host, survey.host(&other.host)?)?;
             let (own, theirs) = (new.address.ip(), other.address.ip());
@@ -120,38 +124,33 @@ fn check_is_free(job: &DiskJob, site: &Site, host: &HostDisks) -> Result<(), Not
         )
         .into());
     }
-    check_no_job_clashes(job, &host.host, &host.jobs)
+    Ok(())
 }
 
-/// Checks that no other job is going to use the same minor or port on the host.
-pub(crate) fn check_no_job_clashes(
+/// Another job that is going to use the same minor or port on the host.
+pub(crate) fn clashing_job<'a>(
     job: &DiskJob,
     host: &HostName,
-    others: &[DiskJob],
-) -> Result<(), Note> {
-    let Some(own) = job.site(host).filter(|site| job.is_new(site)) else {
-        return Ok(());
-    };
+    others: &'a [DiskJob],
+) -> Option<&'a DiskJob> {
+    let own = job.site(host).filter(|site| job.is_new(site))?;
     let clashes = |site: &Site| {
         let has_minor = |minor| own.volumes.iter().any(|volume| volume.minor == minor);
         site.address == own.address || site.volumes.iter().any(|volume| has_minor(volume.minor))
     };
-    match others
-        .iter()
-        .find(|it| it.resource != job.resource && it.site(host).is_some_and(clashes))
-    {
-        Some(other) => Err(unfinished(other)),
-        None => Ok(()),
-    }
+    let mut others = others.iter();
+    others.find(|it| it.resource != job.resource && it.site(host).is_some_and(clashes))
 }
 
-pub(super) fn unfinished(job: &DiskJob) -> Note {
+pub(super) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
+    let finish = Advice::Fix(job.command.clone());
+    let finish = match check_hosts_answer(job, survey) {
+        Ok(()) => finish,
+        Err(_) => finish.when(msg!("it can go on")),
+    };
     Note::new(
         msg!("The work on the disk {} is not finished.", job.resource),
-        [
-            Advice::Fix(job.command.clone()),
-            OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")),
-        ],
+        [finish].into_iter().chain(cancel::advice(job, survey)),
     )
 }
 

@@ -278,7 +278,12 @@ pub(super) fn table_changes(
             let mut left = disks_left_to_move(domu, to, host);
             left.retain(|name| **name != job.resource && !moved_too.contains(name));
             let table = host.file(migrate_tab::PATH);
-            let table = table.with_standby(domu, &relocation.from.host, to);
+            // While its disks were on different hosts, the entry has kept an earlier standby.
+            let earlier = job.former_replicas.iter().map(|it| &it.host);
+            let mut gone = [&relocation.from.host]
+                .into_iter()
+                .chain(earlier.filter(|it| job.site(it).is_none()));
+            let table = gone.find_map(|old| table.with_standby(domu, old, to));
             if let Some(table) = table.filter(|_| left.is_empty()) {
                 changes.push((site.host.clone(), host.change(migrate_tab::PATH, table)?));
             }

@@ -145,7 +145,12 @@ fn check_has_nothing_of_its_own(
         let has_marks = is_whole && peer.is_some_and(|peer| peer.out_of_sync_kib() > 0);
         let has_own_writes = if copy.is_given_up {
             let mut abandoned = leaving.data_of_disks.iter().flat_map(|it| &it.abandoned);
-            abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host))
+            // A crash leaves marks too, but only a promotion makes it better than the keeper.
+            let was_promoted = has_marks
+                && !replica.is_up_to_date()
+                && leaving.replica(name).is_some_and(Replica::is_up_to_date);
+            was_promoted
+                || abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host))
         } else {
             let is_split = link.is_some_and(DrbdLink::is_standalone) || replica.is_standalone();
             is_split && (has_marks || is_down)

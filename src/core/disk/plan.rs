@@ -9,12 +9,12 @@ use super::new_replica::volume_tasks;
 use super::request::{DiskRequest, DiskWish};
 use super::space::check_space;
 use super::survey::Survey;
-use super::{add, conf_changes, domus, grow, rebuild, relocate, target};
+use super::{add, cancel, conf_changes, domus, grow, rebuild, relocate, target};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::names::{HostName, ResourceName, add_host, has_host, join, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::size::Size;
 use crate::msg;
@@ -116,6 +116,13 @@ impl<'a> DiskPlanner<'a> {
                 // A replica may have moved since.
                 job.sites = self.named_disks()?[0].sites.clone();
             }
+            // A domU may have been given the disk since, or its only host may have been away.
+            let hosts = job
+                .staying_sites()
+                .filter_map(|it| self.survey.find(&it.host));
+            let layouts = hosts.filter_map(|it| it.own_layout(&job.resource));
+            let present = layouts.flat_map(|it| self.survey.domus_on(it));
+            job.domus = unique(job.domus.iter().cloned().chain(present));
             let others = self.all_jobs();
             target::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
             // A host that has not left may have newer data than when the operator agreed.
@@ -182,9 +189,8 @@ impl<'a> DiskPlanner<'a> {
             other
         );
         let finish = Advice::If(msg!("that is right"), job.command.clone());
-        let cancel = OwnCommand::CancelDiskJob(&job.resource);
-        let cancel = cancel.as_fix_if(msg!("it is no longer wanted"));
-        Err(refusal(Note::new(what, [finish, cancel])))
+        let advice = [finish].into_iter().chain(cancel::advice(job, self.survey));
+        Err(refusal(Note::new(what, advice)))
     }
 
     fn add_new_jobs(&mut self) -> CommandResult<()> {
@@ -317,7 +323,7 @@ impl<'a> DiskPlanner<'a> {
             .other_jobs_on(&job)
             .find(|it| self.survey.has_begun(it))
         {
-            return Err(refusal(unfinished(other)));
+            return Err(refusal(unfinished(other, self.survey)));
         }
         check_layout(disk, self.survey).map_err(refusal)?;
         check_hosts_answer(&job, self.survey)?;
@@ -330,7 +336,7 @@ impl<'a> DiskPlanner<'a> {
         let job = self.new_job(&disk.name, disk.sites.clone(), DiskWork::Grow(more));
         // It would be unclear to which size this adds.
         if let Some(other) = self.other_jobs_on(&job).find(|it| it.name() == job.name()) {
-            return Err(refusal(unfinished(other)));
+            return Err(refusal(unfinished(other, self.survey)));
         }
         check_layout(disk, self.survey).map_err(refusal)?;
         check_hosts_answer(&job, self.survey)?;

@@ -9,7 +9,8 @@ use super::new_replica::{
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::Replica;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::former_replica::last_move_number;
+use crate::core::names::{HostName, ResourceName, has_host};
 use crate::msg;
 
 /// Refuses to replace what may be good data.
@@ -41,9 +42,29 @@ pub(super) fn check_is_lost(resource: &ResourceName, host: &HostDisks) -> Result
 }
 
 pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<(), Note> {
-    check_is_lost(&job.resource, survey.host(host)?)?;
-    check_source(job, survey, Replica::is_up_to_date)?;
+    let target = survey.host(host)?;
+    check_is_lost(&job.resource, target)?;
+    // A Consistent source may lack what the lost replica had, unless a move has let that one go.
+    if has_left_in_cancelled_move(job, target) {
+        check_source(job, survey, Replica::may_be_newest)?;
+    } else {
+        check_source(job, survey, Replica::is_up_to_date)?;
+    }
     survey.check_domus_are_at_rest(job)
+}
+
+/// Whether the host has left the disk to the staying ones, in the one move of which they have no
+/// record. After further moves, theirs may be old copies.
+fn has_left_in_cancelled_move(job: &DiskJob, host: &HostDisks) -> bool {
+    let Some(record) = host.former_replica(&job.resource, &host.host) else {
+        return false;
+    };
+    host.own_layout(&job.resource).is_none()
+        && !record.has_old_copy
+        && record.move_number == last_move_number(&job.former_replicas, &job.resource) + 1
+        && job
+            .staying_sites()
+            .all(|it| has_host(&record.now_on, &it.host))
 }
 
 pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<NextStep, Note> {

@@ -16,7 +16,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::{Replica, Role};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{HostName, ResourceName};
 use crate::msg;
 
 /// A job, and how far the hosts show it to be.
@@ -241,37 +241,20 @@ fn check_can_leave(
             resource,
             from
         );
-        let runs_there = |domu: &&DomuName| {
-            let there = survey.find(from).and_then(|it| it.domu(domu));
-            there.is_some_and(|it| it.records.has_domain)
-        };
-        let standby = job.staying_sites().find(|site| site.has_disks());
-        let migration = job
-            .domus
-            .iter()
-            .find(runs_there)
-            .zip(standby)
-            .map(|(domu, site)| {
-                let migrate = OwnCommand::Migrate {
-                    domu,
-                    to: &site.host,
-                };
-                migrate
-                    .as_fix_if(msg!("{} should run on {}", domu, site.host))
-                    .on(from)
-            });
-        Note::new(what, migration)
+        Note::new(what, advice_to_free(job, from, survey))
     };
     let leaving = survey.find(from).and_then(|host| host.replica(resource));
     if leaving.is_some_and(|it| it.role == Role::Primary) {
         return Err(in_use());
     }
-    // A source that has booted without its dead peer is only Consistent.
+    // A source that has booted without its peer is only Consistent, and stays so if that peer is
+    // dead or given up.
+    let is_given_up = has_given_up(job, from, survey);
     match survey.find(from) {
-        Some(_) => check_source(job, survey, Replica::is_up_to_date)?,
-        None => check_source(job, survey, Replica::may_be_newest)?,
+        Some(_) if !is_given_up => check_source(job, survey, Replica::is_up_to_date)?,
+        _ => check_source(job, survey, Replica::may_be_newest)?,
     }
-    if !has_given_up(job, from, survey) {
+    if !is_given_up {
         survey.check_domus_are_at_rest(job)?;
         domus::check_can_part(job, relocation, survey)?;
     }
@@ -287,6 +270,38 @@ fn check_can_leave(
         }
     }
     permit(job, from, survey)
+}
+
+/// How the domU that runs on `from` gets off the replica there.
+fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Advice> {
+    let host = survey.find(from)?;
+    let to = &job.staying_sites().find(|site| site.has_disks())?.host;
+    for domu in &job.domus {
+        let records = host.domu(domu)?.records;
+        if !records.has_domain {
+            continue;
+        }
+        // That copy never connects again, so nothing can migrate from it.
+        if has_given_up(job, from, survey) {
+            let consent = msg!("what only {} has may be lost", from);
+            return Some(OwnCommand::Stop(domu).as_fix_if(consent).on(from));
+        }
+        let mut advice =
+            OwnCommand::Migrate { domu, to }.as_fix_if(msg!("{} should run on {}", domu, to));
+        let has_other_home = job.staying_sites().any(|site| {
+            let there = survey.find(&site.host).and_then(|it| it.domu(domu));
+            there.is_some_and(|it| it.is_home())
+        });
+        if records.entry.is_none()
+            && records.state_entry.is_none()
+            && records.takeover.is_none()
+            && !has_other_home
+        {
+            advice = advice.preceded_by(vec![OwnCommand::InitWrite.to_string()]);
+        }
+        return Some(advice.on(from));
+    }
+    None
 }
 
 /// For a drbd.conf that names the new host already, as after an edit by hand.

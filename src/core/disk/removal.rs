@@ -119,7 +119,7 @@ fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Remo
     let is_on_disk = |job: &&DiskJob| job.hosts().iter().any(|it| disk.has_host(it));
     let mut jobs = survey.jobs().into_iter().filter(is_on_disk);
     if let Some(job) = jobs.find(|job| job.resource == *name) {
-        return Err(unfinished(job));
+        return Err(unfinished(job, survey));
     }
     check_is_unused(name, &disk.sites, survey)?;
     for host in &survey.hosts {
@@ -131,7 +131,10 @@ fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Remo
                 to: None,
             };
             let what = msg!("{} still has an old copy of {}.", host.host, name);
-            return Err(Note::new(what, [cleanup.as_fix()]));
+            return Err(Note::new(
+                what,
+                [cleanup.as_fix_if(msg!("you no longer need it"))],
+            ));
         }
     }
 

@@ -7,7 +7,7 @@ use super::job::{DiskJob, DiskStep};
 use super::volume::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{
     ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig, Role,
 };
@@ -407,8 +407,11 @@ impl Survey {
     }
 
     pub(crate) fn counts_as_dead(&self, host: &HostName) -> bool {
+        let is_connected =
+            |it: &HostDisks| resource_connected_to(&it.replicas, &it.configured, host).is_some();
         self.absence_of(host)
             .is_some_and(|missing| missing.is_silent)
+            && !self.hosts.iter().any(is_connected)
             && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
     }
 
