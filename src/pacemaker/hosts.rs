@@ -17,7 +17,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::{before_joining, roles};
-use crate::host::store::{fences, last_drbd_conf};
+use crate::host::store::fences;
 use crate::msg;
 use crate::power;
 use crate::system::{System, To};
@@ -79,9 +79,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = cluster_drbd::read(system, &us);
-    if drbd.conf_read_error().is_none() {
-        kept = kept.and(last_drbd_conf::save(system, &drbd.conf));
-    }
+    kept = kept.and(cluster_drbd::keep_conf(system, &drbd));
     roles::note_without_domains(system, &drbd);
     let stalls = stalls::abandoned(system, &drbd);
     if after_fence::is_running(system) {
@@ -115,6 +113,10 @@ fn update_notes(
     let attributes = cluster_status::attributes(system)?;
     if own_node.was_fenced || attributes.find(us, FAILED_OVER).is_some() {
         cluster_notes::end_fence(system, &own_node.name)?;
+    }
+    // They were meant for the death from which this host is back, which may have had no fence.
+    if !fences::has_joined_since_boot(system) && !attributes.excepted_domus(us).is_empty() {
+        cluster_notes::set_excepted(system, &own_node.name, &[])?;
     }
     if !own_node.has_pending_fence && !before_joining::may_fence_be_hidden(system, us, status) {
         fences::set_joined(system)?;

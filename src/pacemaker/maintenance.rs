@@ -8,7 +8,7 @@ use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::act::services::{delete, exists, run, write_unit_file};
 use crate::host::context::Context;
-use crate::host::observe::hostname;
+use crate::host::observe::{cluster_drbd, hostname};
 use crate::host::store::cluster_maintenance;
 use crate::system::System;
 use std::time::Duration;
@@ -50,8 +50,10 @@ pub(super) fn end_if_due(context: Context<'_>) -> Result<(), Message> {
         return end(system);
     }
     // Pacemaker's monitor does not run meanwhile.
-    stalled_writes::decide_again(context, &hostname::host(system)?);
-    Ok(())
+    let us = hostname::host(system)?;
+    let kept = cluster_drbd::keep_conf(system, &cluster_drbd::read(system, &us));
+    stalled_writes::decide_again(context, &us);
+    kept
 }
 
 pub(crate) fn end(system: &dyn System) -> Result<(), Message> {

@@ -8,7 +8,7 @@ use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::names::{HostName, add_host};
+use crate::core::names::{HostName, add_host, has_host};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
@@ -35,7 +35,7 @@ pub(crate) fn ask_fleet_with_host_state(
 ) -> CommandResult<Fleet> {
     let here = inventory_for_failover(context, &host_state)?;
     let fleet = ask_all_about(context, here, dead);
-    check_are_down(&fleet, dead)?;
+    check_are_down(context, &fleet, dead)?;
     Ok(fleet)
 }
 
@@ -69,7 +69,7 @@ pub(in crate::failover) fn survey(
         };
         fleet::ask(context.system, here, &request, &job.dead)
     };
-    check_are_down(&fleet, &job.dead)?;
+    check_are_down(context, &fleet, &job.dead)?;
     let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
     // A part may come from a peer, whose word counts for nothing here.
     let must_be_lost = if is_part {
@@ -120,10 +120,12 @@ fn survey_after_fence(
     Ok(fleet)
 }
 
-fn check_are_down(fleet: &Fleet, dead: &[HostName]) -> CommandResult<()> {
+fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> CommandResult<()> {
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
     // `--host`. `select_orphans` warns of the others.
-    if let Some(host) = dead.first() {
+    if let Some(host) = dead.first()
+        && !has_host(&cluster_status::members(context.system), host)
+    {
         fleet::check_host_name(fleet, host)?;
     }
     // A host that seems dead from here may only be cut off, so the other hosts have tried it too.

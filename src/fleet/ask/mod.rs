@@ -28,6 +28,7 @@ use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::old_copies;
 use crate::host::peers;
@@ -165,6 +166,8 @@ pub(crate) fn ask_with_optional_hosts(
     also: &[HostName],
     optional_hosts: &[HostName],
 ) -> Fleet {
+    // A member without disks has no peers, and may yet have to do the cluster's failover.
+    let optional_hosts = &[optional_hosts, &cluster_status::members(system)].concat();
     let mut needed = here.peers.clone();
     for host in hosts_that_may_have_domus(&here).iter().chain(also) {
         add_host(&mut needed, host);

@@ -114,6 +114,11 @@ pub(crate) fn our_config(system: &dyn System) -> Option<ClusterConfig> {
     ClusterConfig::parse(&String::from_utf8_lossy(&bytes))
 }
 
+/// The hosts of our cluster. A host stays a member after its last disk has moved away.
+pub(crate) fn members(system: &dyn System) -> Vec<HostName> {
+    our_config(system).map_or(Vec::new(), |config| config.names())
+}
+
 /// `None` if our cluster is not set up here.
 pub(crate) fn report(
     system: &dyn System,

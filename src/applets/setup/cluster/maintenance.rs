@@ -46,8 +46,7 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
         .system
         .lock("setup", "xen-migrate maintenance --cluster");
     let _lock = lock.map_err(failed)?;
-    // A member stays one after its last disk has moved away.
-    let members = cluster_status::our_config(context.system).map_or(Vec::new(), |it| it.names());
+    let members = cluster_status::members(context.system);
     let mut setup = FleetSetup::find(context, None, &members)?;
     let step = match (args.time, args.reason.clone()) {
         (Some(time), Some(reason)) => {

@@ -51,7 +51,13 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str) -> Option<Printed> {
 /// A host that has `left` has stopped only Pacemaker.
 fn is_running(lab: &Lab, host: &str) -> bool {
     let is_on = lab.with(|fleet| fleet.hosts.get(host).is_some_and(|it| it.powered));
-    is_on && pacemaker::state_of(lab, host).is_some_and(|it| it != "fenced" && it != "unseen")
+    let has_conf = || {
+        lab.file(host, COROSYNC_CONF)
+            .is_some_and(|it| it.contains(host))
+    };
+    is_on
+        && has_conf()
+        && pacemaker::state_of(lab, host).is_some_and(|it| it != "fenced" && it != "unseen")
 }
 
 fn working_links(lab: &Lab, host: &str, other: &str, link_count: u16) -> Vec<u16> {
