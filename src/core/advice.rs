@@ -52,6 +52,11 @@ impl Advice {
         failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
     }
 
+    /// In place of a failover that would find no usable disk.
+    pub(crate) fn bring_back(host: impl ToMessage) -> Advice {
+        Advice::Do(msg!("Bring {} back: it may have the only good disk.", host))
+    }
+
     /// The same `If`, with these commands before its own.
     pub(crate) fn preceded_by(self, mut commands: Vec<String>) -> Advice {
         let Advice::If(condition, command) = self else {

@@ -21,19 +21,20 @@ pub(crate) type StopSerials = BTreeMap<DomuName, u64>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastPrimary {
     pub host: HostName,
-    /// The stops that were known here when that host began to use the resource.
+    /// The stops that were known here when that host was last seen using the resource.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     earlier_stops: StopSerials,
 }
 
 impl LastPrimary {
-    /// Whether the use began after this `stop`. A guest that was only slow to shut down did not.
+    /// Whether the resource was in use after this `stop`. The guest may have been slow to shut down,
+    /// but a stop and a start between two looks show the same.
     pub(crate) fn is_later_than(&self, domu: &DomuName, stop: &StopMark) -> bool {
         self.earlier_stops.get(domu) == Some(&stop.serial)
     }
 }
 
-/// What this host shows now. The functions cost something, and are called only at a change.
+/// What this host shows now. The functions cost something, and are called only if needed.
 pub(crate) struct SeenRoles<'a> {
     pub replicas: &'a [Replica],
     pub configured: &'a [ResourceConfig],
@@ -82,11 +83,10 @@ fn record_of(
     let links = links(replica, Some(configured));
     let primaries = links.iter().filter(|link| link.is_primary());
     if let Some(host) = primaries.filter_map(DrbdLink::host).next() {
-        let same_use = before.filter(|record| record.host.same_host(host));
-        return Some(same_use.cloned().unwrap_or_else(|| LastPrimary {
+        return Some(LastPrimary {
             host: host.clone(),
             earlier_stops: (seen.stops_on)(&replica.resource),
-        }));
+        });
     }
     let before = before?;
     let has_let_go = links

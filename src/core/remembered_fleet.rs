@@ -44,6 +44,9 @@ struct RememberedHost {
     /// the host itself notes them. Releases before 0.7.0 drop this.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     beside_namesakes: BTreeMap<DomuName, NameClaim>,
+    /// The domUs that it wanted running, and did not have. Releases before 0.7.0 drop this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    down: Vec<DomuName>,
 }
 
 /// Which guest a host means by a name that another guest has too.
@@ -71,6 +74,10 @@ pub(crate) struct OwnGuest<'a> {
 }
 
 impl RememberedHost {
+    fn wants(&self, domu: &DomuName) -> bool {
+        self.domus.contains(domu) || self.down.contains(domu)
+    }
+
     /// Whether the guest of that name on this record's `host` is another one.
     fn has_namesake_of(&self, host: &HostName, guest: &OwnGuest<'_>) -> bool {
         let has_its_disks = has_host(&guest.disk_hosts, host);
@@ -102,6 +109,16 @@ impl RememberedFleet {
             record.serial = record.serial.saturating_add(1);
             record.peers = peers;
             record.domus = domus;
+        }
+    }
+
+    pub(crate) fn note_down(&mut self, host: &HostName, mut down: Vec<DomuName>) {
+        let record = self.0.entry(host.clone()).or_default();
+        down.retain(|domu| !record.domus.contains(domu));
+        down.sort();
+        if record.down != down {
+            record.serial = record.serial.saturating_add(1);
+            record.down = down;
         }
     }
 
@@ -232,6 +249,7 @@ impl RememberedFleet {
     pub(crate) fn keep_only(&mut self, is_wanted: impl Fn(&DomuName) -> bool) {
         for record in self.0.values_mut() {
             record.domus.retain(&is_wanted);
+            record.down.retain(&is_wanted);
         }
     }
 
@@ -278,8 +296,9 @@ impl RememberedFleet {
 
     pub(crate) fn forget_domu_on(&mut self, host: &HostName, domu: &DomuName) {
         for (name, record) in &mut self.0 {
-            if name.same_host(host) && record.domus.contains(domu) {
+            if name.same_host(host) && record.wants(domu) {
                 record.domus.retain(|other| other != domu);
+                record.down.retain(|other| other != domu);
                 record.serial = record.serial.saturating_add(1);
             }
         }
@@ -287,15 +306,15 @@ impl RememberedFleet {
 
     /// The hosts that were last seen with the domU.
     pub(crate) fn hosts_with(&self, domu: &DomuName) -> Vec<HostName> {
-        let records = self.0.iter().filter(|(_, it)| it.domus.contains(domu));
+        let records = self.0.iter().filter(|(_, it)| it.wants(domu));
         records.map(|(host, _)| host.clone()).collect()
     }
 
     /// A host that was last seen with a domU of this name.
     pub(crate) fn host_with(&self, name: &str) -> Option<&HostName> {
-        let has_it =
-            |record: &RememberedHost| record.domus.iter().any(|domu| domu.as_str() == name);
-        let (host, _) = self.0.iter().find(|(_, record)| has_it(record))?;
+        let domu = name.parse().ok()?;
+        let runner = self.0.iter().find(|(_, it)| it.domus.contains(&domu));
+        let (host, _) = runner.or_else(|| self.0.iter().find(|(_, it)| it.wants(&domu)))?;
         Some(host)
     }
 
@@ -304,6 +323,17 @@ impl RememberedFleet {
         self.records_of(host)
             .flat_map(|record| record.domus.clone())
             .collect()
+    }
+
+    /// The same, and those that no host was running. Their alarm must outlast the host.
+    pub(crate) fn domus_wanted_on(&self, host: &HostName) -> Vec<DomuName> {
+        let mut domus = self.domus_on(host);
+        for domu in self.records_of(host).flat_map(|record| &record.down) {
+            if !self.0.values().any(|other| other.domus.contains(domu)) {
+                domus.push(domu.clone());
+            }
+        }
+        domus
     }
 
     fn records_of<'a>(&'a self, host: &'a HostName) -> impl Iterator<Item = &'a RememberedHost> {

@@ -236,7 +236,11 @@ pub(super) fn report_cut_off_survivors(
         if reached.iter().any(|probe| probe.host == *host)
             || cluster.node(host).is_some_and(|node| node.has_vote())
         {
-            let there = failover_all_for(job, fleet, host);
+            let mut there = failover_all_for(job, fleet, host);
+            // Only the cluster names it.
+            if !has_host(&fleet.here.remembered.other_hosts(&fleet.here.host), host) {
+                there = there.when(msg!("{} has disks of {}", host, job.host()));
+            }
             report_problem(context, Note::new(cannot_check(error), [there]), result);
         }
     }

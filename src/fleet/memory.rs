@@ -158,11 +158,33 @@ impl<'a> SeenHost<'a> {
         }
     }
 
+    /// Whether the host is more than a standby of the domU.
+    fn keeps(&self, domu: &DomuName) -> bool {
+        self.in_table.contains(domu)
+            || self.taken_over.contains_key(domu)
+            || self.state_entries.iter().any(|entry| entry.domu == *domu)
+    }
+
     fn note_in(self, remembered: &mut RememberedFleet) {
         remembered.note(self.host, self.peers.to_vec(), domus_to_miss(&self));
+        remembered.note_down(self.host, wanted_domus(&self));
         remembered.note_starts(self.host, self.marks);
         remembered.note_maintenance(self.host, self.maintenance);
     }
+}
+
+/// The domUs on DRBD that a record of the host wants running.
+fn wanted_domus(host: &SeenHost<'_>) -> Vec<DomuName> {
+    let mut domus = Vec::new();
+    for config in host.configs {
+        let domu = &config.domu;
+        let is_off = host.marks.get(domu).is_some_and(|mark| mark.off);
+        let is_on_drbd = config.all_resources().next().is_some();
+        if is_on_drbd && !is_off && (config.is_for_boot() || host.keeps(domu)) {
+            domus.push(domu.clone());
+        }
+    }
+    domus
 }
 
 /// The domUs on DRBD that a host runs, waits to start after its boot, or has sent away. The host
@@ -176,10 +198,7 @@ fn domus_to_miss(host: &SeenHost<'_>) -> Vec<DomuName> {
     }
     // A standby may wait too, for a domU that it has never run.
     for domu in host.awaiting_autostart {
-        if host.in_table.contains(domu)
-            || host.taken_over.contains_key(domu)
-            || host.state_entries.iter().any(|entry| entry.domu == *domu)
-        {
+        if host.keeps(domu) {
             names.insert(domu.as_str());
         }
     }

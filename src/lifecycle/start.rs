@@ -190,6 +190,10 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     // maintenance, the advice adds that this has to end first.
     let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
     let advice = match domu.on(home) {
+        // `status` says how to make them equal, which has to come first.
+        _ if domu.disks().any(|it| it.replica.differs_from_a_peer()) => {
+            OwnCommand::StatusOfFleet.as_see()
+        }
         Some(on_home) => correction_of_config(here, on_home)
             .unwrap_or_else(|| on_home.advice_to_bring_here(reverse)),
         None => reverse.on(home),

@@ -185,7 +185,7 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
 /// For a domU that no answer has, while some answers are missing.
 pub(super) fn may_be_on_unanswered_host(fleet: &Fleet, domu: &DomuName) -> Message {
     let mut hosts: Vec<&HostName> = fleet.unanswered_hosts().map(|(host, _)| host).collect();
-    hosts.retain(|host| fleet.here.remembered.domus_on(host).contains(domu));
+    hosts.retain(|host| fleet.here.remembered.domus_wanted_on(host).contains(domu));
     if hosts.is_empty() {
         hosts.extend(fleet.unanswered_hosts().map(|(host, _)| host));
     }

@@ -129,7 +129,9 @@ fn of_domu(fleet: &Fleet, pattern: &str, host: &str, domu: &Domu) -> Option<bool
         | "this host has no changes that you need, and the disk has been replaced" => {
             fleet.replica(host, domu.name).is_some_and(|it| it.blank)
         }
-        "its data is not newer" => fleet.read_beat(host, domu.name, 0, domu.name) == last_write,
+        "its data is not newer" | "the failed disk has no newer data" => {
+            fleet.read_beat(host, domu.name, 0, domu.name) == last_write
+        }
         "its disks stay disconnected" => copies
             .iter()
             .any(|(on, copy)| *on == host && copy.disks.iter().any(|disk| disk.state != 4)),

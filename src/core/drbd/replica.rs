@@ -194,13 +194,23 @@ impl Replica {
 
     /// Whether a local disk is Inconsistent, and no connected host has an UpToDate one.
     pub(crate) fn has_lost_resync_source(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.any(|v| v.disk == Disk::Inconsistent && !self.is_up_to_date_on_peer(v.number))
+    }
+
+    /// Whether a disk here is unusable, and no connected host has a good one.
+    pub(crate) fn reaches_no_usable_disk(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.any(|v| v.disk.is_unusable() && !self.is_up_to_date_on_peer(v.number))
+    }
+
+    fn is_up_to_date_on_peer(&self, volume: u32) -> bool {
         let connected = self
             .peers
             .iter()
             .filter(|p| p.connection == Connection::Connected);
         let mut peer_volumes = connected.flat_map(|p| &p.volumes);
-        self.volumes.iter().any(|v| v.disk == Disk::Inconsistent)
-            && !peer_volumes.any(|v| v.disk == Disk::UpToDate)
+        peer_volumes.any(|v| v.number == volume && v.disk == Disk::UpToDate)
     }
 
     /// Whether every local disk is attached, and nothing says that another has newer data.

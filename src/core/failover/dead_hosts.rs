@@ -17,6 +17,7 @@
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
 use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
@@ -115,7 +116,7 @@ impl<'a> DeadHosts<'a> {
             // The first of the hosts is this one.
             let others = &self.facts.domu.hosts[1..];
             if let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) {
-                return Err(cut_off_refusal(disk, there));
+                return Err(cut_off_refusal(self.facts.fleet, disk, there));
             }
         }
         Ok(())
@@ -295,7 +296,11 @@ fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), Failov
 }
 
 /// The refusal for a host that answers, but is not connected for this disk. It says why not.
-fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRefusal {
+fn cut_off_refusal(
+    fleet: &Fleet,
+    disk: &DiskOnHost<'_>,
+    there: &DomuOnHost<'_>,
+) -> FailoverRefusal {
     let (host, resource) = (there.host.clone(), disk.name().clone());
     match there.disk(&resource).map(|remote| remote.replica) {
         Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
@@ -307,6 +312,16 @@ fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRef
                 remote.is_standalone().then_some(Side::There)
             },
         },
+        // Its drbd.conf lacks the resource, as in the middle of a `disk move`.
+        None if fleet.inventory_of(&host).is_some_and(|it| {
+            it.unfinished_disks
+                .iter()
+                .any(|job| job.resource == resource)
+        }) =>
+        {
+            let advice = OwnCommand::Disks.as_see();
+            FailoverRefusal::ResourceDownElsewhere(host, resource, Box::new(advice))
+        }
         _ => {
             // The resource is down there. `drbdadm up` also connects it, so where that is not safe,
             // other advice takes its place.

@@ -59,8 +59,7 @@ impl Fleet {
             )));
             advice.extend(reasons);
             if self.has_only_good_disk(dead) {
-                let text = msg!("Bring {} back: it may have the only good disk.", dead);
-                advice.push(Advice::Do(text));
+                advice.push(Advice::bring_back(dead));
                 advice.extend(self.advice_to_power_on(dead));
             }
         } else if let Some(host) = coordinator {

@@ -46,6 +46,9 @@ impl Fleet {
         let mut add = |subject: Subject, mut note: Note| {
             for advice in &mut note.advice {
                 *advice = advice.as_seen_from(&self.here.host);
+                if *advice == OwnCommand::SetupCluster.as_fix() {
+                    *advice = self.once_all_answer(advice.clone());
+                }
             }
             problems.push(Diagnostic::new(subject, Severity::Warning, note));
         };

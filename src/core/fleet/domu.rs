@@ -58,8 +58,8 @@ impl<'a> Domu<'a> {
         domu
     }
 
-    /// A host that DRBD has lost, and that began to use the domU's disk after its `stop`. That was a
-    /// `start` of which it could not tell, or somebody's repair of the disk.
+    /// A host that DRBD has lost, and that was using the domU's disk after its `stop`. That may have
+    /// been a `start` of which it could not tell.
     fn host_with_later_use(&self) -> Option<&'a HostName> {
         let DesiredState::Off(stop) = &self.placement.desired_state else {
             return None;

@@ -171,6 +171,14 @@ impl Fleet {
             .chain(self.unanswered_unrelated_hosts())
     }
 
+    /// For a `Fix` that a missing host would make fail.
+    pub(super) fn once_all_answer(&self, advice: Advice) -> Advice {
+        match self.unanswered_hosts().next() {
+            Some((host, _)) => advice.when(msg!("{} is reachable again", host)),
+            None => advice,
+        }
+    }
+
     fn unanswered_among<'a>(
         &'a self,
         asked: &'a [HostAnswer],

@@ -97,6 +97,13 @@ impl DomuOnHost<'_> {
                 OwnCommand::Start(name)
             ));
         }
+        // DRBD compares only attached disks, so a start needs the operator's word.
+        if let Some(host) = self.host_in_place_of_failed_disk() {
+            let failover = OwnCommand::failover(name);
+            return failover
+                .as_fix_if(msg!("the failed disk has no newer data"))
+                .on(host);
+        }
         let why = match self.sent_to() {
             Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
             // It has ended on the other host, and this one cannot tell why.
@@ -110,6 +117,20 @@ impl DomuOnHost<'_> {
             why,
             is_in_maintenance: self.is_in_maintenance,
             has_start_verb: self.release.supports(Ability::Lifecycle),
+        })
+    }
+
+    /// If a disk has failed here: a connected host on which all disks of the domU may be the newest.
+    fn host_in_place_of_failed_disk(&self) -> Option<&HostName> {
+        let failed = self.exclusive_disks().find(|disk| disk.has_failed())?;
+        let has_whole_disk = |link: &DrbdLink<'_>| {
+            let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
+            link.is_connected() && volumes.all(|volume| volume.disk.may_be_newest())
+        };
+        let mut hosts = failed.links.iter().filter_map(DrbdLink::host);
+        hosts.find(|host| {
+            let mut disks = self.exclusive_disks();
+            disks.all(|disk| disk.link_to(host).is_some_and(has_whole_disk))
         })
     }
 

@@ -37,7 +37,8 @@ impl Fleet {
         names.extend(arriving.map(ToString::to_string));
         if !names.is_empty() {
             let text = msg!("{} still has: {}", host, join(unique(names), ", "));
-            return refusal(text, OwnCommand::MigrateAll.as_fix().on(host));
+            let migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
+            return refusal(text, migrate.on(host));
         }
 
         if self.needs_vote_of(host) {

@@ -30,6 +30,8 @@ pub struct DomuProblem {
     pub(super) how_to_start: Advice,
     /// The host is in maintenance, and so takes no domU.
     pub(super) is_in_maintenance: bool,
+    /// The host without which `recover` cannot end the problem, if it has not answered.
+    pub(super) awaited_host: Option<HostName>,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
     /// The usual advice attaches a disk between two others that are disconnected from each other.

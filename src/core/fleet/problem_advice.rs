@@ -32,6 +32,24 @@ impl Problem {
         }
     }
 
+    /// The host that `recover` has to ask before it can do anything about this problem.
+    pub(super) fn host_needed_by_recover<'a>(
+        &'a self,
+        on: &'a DomuOnHost<'_>,
+    ) -> Option<&'a HostName> {
+        match self {
+            Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
+            Problem::MayRunTwice(peer) | Problem::ProbablyRunningTwice(peer) => peer.host.as_ref(),
+            Problem::StandAlone => match on.table_hosts {
+                Some([standby]) if on.disks.iter().all(|disk| disk.links.len() == 1) => {
+                    Some(standby)
+                }
+                _ => on.links().find(|link| link.is_standalone())?.host(),
+            },
+            _ => None,
+        }
+    }
+
     /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` asks
     /// whether that disk lies between two replicas that are disconnected from each other, and keeps
     /// the answer in `DomuProblem::would_bridge_a_split`.
@@ -61,7 +79,10 @@ impl DomuProblem {
 
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
-        let recover = OwnCommand::Recover(domu).as_fix();
+        let recover = match &self.awaited_host {
+            Some(host) => Advice::recover(domu).when(msg!("{} is reachable again", host)),
+            None => Advice::recover(domu),
+        };
         let see_where = OwnCommand::Where(domu).as_see();
         match &self.problem {
             // Where the domU is.
@@ -254,10 +275,7 @@ impl DomuProblem {
                 )),
             ],
             Problem::OnlyDiskDisconnected(name, peer) => vec![
-                Advice::Do(msg!(
-                    "Bring {} back: it may have the only good disk.",
-                    peer.display_name
-                )),
+                Advice::bring_back(&peer.display_name),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
             Problem::ResyncSourceLost(_) => {

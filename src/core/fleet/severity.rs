@@ -58,6 +58,11 @@ impl Problem {
                     | Problem::DomainSuspended
                     | Problem::NoQuorum { .. }
                     | Problem::IoSuspended(..)
+                    | Problem::NoDiskLeft(_)
+                    | Problem::NoDiskReached(..)
+                    | Problem::OnlyOlderDisk(..)
+                    | Problem::OnlyDiskDisconnected(..)
+                    | Problem::ResyncSourceLost(_)
                     | Problem::NotConnected {
                         effect: LinkEffect::NotAtHome,
                         ..

@@ -34,7 +34,7 @@ pub(crate) enum Verdict {
 impl Domu<'_> {
     /// The first verdict that fits.
     pub(crate) fn verdict(&self) -> Verdict {
-        if self.is_frozen() {
+        if self.cannot_write() {
             Verdict::Down
         } else if self.is_worked_on() || self.is_rebooting() {
             Verdict::Busy
@@ -53,7 +53,14 @@ impl Domu<'_> {
 
     /// Whether it does its work on this host.
     pub(crate) fn runs_here(&self) -> bool {
-        self.here().running_domain().is_some() && !self.is_frozen()
+        self.here().running_domain().is_some() && !self.cannot_write()
+    }
+
+    /// Whether its domain runs, and its writes wait or fail.
+    fn cannot_write(&self) -> bool {
+        let runners = self.hosts.iter().filter(|on| on.running_domain().is_some());
+        let mut disks = runners.flat_map(|on| &on.disks);
+        self.is_frozen() || disks.any(|it| it.is_primary() && it.replica.reaches_no_usable_disk())
     }
 
     /// Whether its domain runs, and DRBD holds back its writes.
@@ -149,7 +156,7 @@ impl Fleet {
 
     /// What the host was last seen with, and what its lists want running.
     fn guests_wanted_on(&self, host: &HostName) -> Vec<DomuName> {
-        let mut guests = self.here.remembered.domus_on(host);
+        let mut guests = self.here.remembered.domus_wanted_on(host);
         for inventory in self.inventories() {
             // In the middle of a move, the job may be the only record of a guest.
             for job in &inventory.unfinished_disks {

@@ -24,6 +24,7 @@ use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::{LocalDomains, check_confirmed, check_local_domains};
+use crate::core::fleet::DomuOnHost;
 use crate::core::history::Operation;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -200,8 +201,18 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
     if domu.hosts.iter().any(|on_host| !on_host.domains.is_empty()) {
         return None;
     }
-    let other_hosts = domu.on_other_answering_hosts();
-    let host = other_hosts.iter().find(|there| there.can_start())?.host;
+    // A host shows only the disks that its drbd.conf has, but the lists name all.
+    let has_all_disks = |there: &DomuOnHost<'_>| {
+        let inventory = fleet.inventory_of(there.host).into_iter();
+        let lists = inventory.flat_map(|it| it.received_lists.values());
+        let records = lists.filter_map(|list| list.current_record(name));
+        let mut resources = records.flat_map(|record| &record.resources);
+        resources.all(|resource| there.disk(resource).is_some())
+    };
+    let mut others = domu.on_other_answering_hosts().iter();
+    let host = others
+        .find(|there| there.can_start() && has_all_disks(there))?
+        .host;
     let text = msg!("{} cannot start here, but {} has its disks.", name, host);
     let advice = OwnCommand::failover(name).as_fix().on(host);
     Some(Failure::new(Exit::Usage, text).with_advice(advice))

@@ -3,10 +3,11 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Fleet, Orphan};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::failover::job::{Job, Voucher, Work};
+use crate::msg;
 use crate::system::quoted;
 
 /// The advice to fail one domU over by name, under this condition.
@@ -68,4 +69,10 @@ pub(crate) fn failover_all_for(job: &Job, fleet: &Fleet, host: &HostName) -> Adv
 /// after a dry run, or of another host.
 fn typed_reason(job: &Job) -> Option<String> {
     (job.voucher != Voucher::Switch).then(|| quoted(&job.reason))
+}
+
+/// For a domU that is left down. `None` if no host could start it.
+pub(super) fn failover_if_wanted(job: &Job, orphan: &Orphan, us: &HostName) -> Option<Advice> {
+    let advice = failover_advice_if(job, &orphan.domu, msg!("it should run"));
+    Some(advice.on(orphan.start_on.as_ref()?).as_seen_from(us))
 }

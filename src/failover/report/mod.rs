@@ -37,7 +37,7 @@ use crate::msg;
 use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
 use commands::failover_all_for;
-use commands::{failover_advice_if, failover_all_command, failover_command};
+use commands::{failover_advice_if, failover_all_command, failover_command, failover_if_wanted};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::slice;
@@ -189,11 +189,10 @@ fn report_stopped_on_purpose(
     orphans: &Orphans,
     result: &mut FailoverResult,
 ) {
-    for (Orphan { domu, start_on, .. }, mark) in &orphans.kept_off {
-        let text = overlooked::stopped_on_purpose_message(context, domu, mark);
-        let advice = failover_advice_if(job, domu, msg!("it should run"));
-        let advice = advice.on(start_on.as_ref().unwrap_or(us)).as_seen_from(us);
-        report_left_off(context, domu, Note::new(text, [advice]), result);
+    for (orphan, mark) in &orphans.kept_off {
+        let text = overlooked::stopped_on_purpose_message(context, &orphan.domu, mark);
+        let why = Note::new(text, failover_if_wanted(job, orphan, us));
+        report_left_off(context, &orphan.domu, why, result);
     }
 }
 

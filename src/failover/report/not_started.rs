@@ -6,13 +6,13 @@
 use std::slice;
 
 use super::commands::failover_all_for;
-use super::commands::{failover_advice_if, failover_all_command};
+use super::commands::{failover_advice_if, failover_all_command, failover_if_wanted};
 use super::{ADVICE_INDENT, print_note, report_left_off, report_not_tried};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Connection, Disk};
 use crate::core::failover_result::FailoverResult;
-use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
+use crate::core::fleet::{Domu, Fleet, Orphans, Problem};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join};
 use crate::failover::job::Job;
@@ -209,33 +209,21 @@ fn report_doubtful_orphans(
     orphans: &Orphans,
     result: &mut FailoverResult,
 ) {
-    for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
+    for orphan in &orphans.stopped_at_home {
         result.may_have_missed_its_aim = true;
-        let home = start_on.as_ref().unwrap_or(us);
-        let advice = failover_advice_if(job, domu, msg!("it should run")).on(home);
-        let text = msg!("{} is stopped at its home, {}.", domu, home);
-        report_left_off(
-            context,
-            domu,
-            Note::new(text, [advice.as_seen_from(us)]),
-            result,
-        );
+        let home = orphan.start_on.as_ref().unwrap_or(us);
+        let text = msg!("{} is stopped at its home, {}.", orphan.domu, home);
+        let why = Note::new(text, failover_if_wanted(job, orphan, us));
+        report_left_off(context, &orphan.domu, why, result);
     }
-    for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
-        let host = start_on.as_ref().unwrap_or(us);
-        let advice = failover_advice_if(job, domu, msg!("it should run")).on(host);
+    for (orphan, why) in &orphans.maybe_kept_off {
         let text = msg!(
             "{} is not started: cannot read whether it was stopped on purpose ({})",
-            domu,
+            orphan.domu,
             why
         );
-        report_not_tried(
-            context,
-            To::Out,
-            [domu],
-            Note::new(text, [advice.as_seen_from(us)]),
-            result,
-        );
+        let why = Note::new(text, failover_if_wanted(job, orphan, us));
+        report_not_tried(context, To::Out, [&orphan.domu], why, result);
     }
     for (domu, hosts) in &orphans.maybe_running_elsewhere {
         let hosts = join(hosts, ", ");

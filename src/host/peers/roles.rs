@@ -7,6 +7,8 @@ use crate::core::storage::all_resources_of;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::{domu_lists, domu_notes, last_primaries, last_writers};
 use crate::system::System;
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
     note_with(system, &host_state.drbd, &|name| {
@@ -24,11 +26,12 @@ pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
 /// Notes the roles of one domU's disks, as after its migration.
 pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
     let disks = &snapshot.replicas;
+    let stops = LazyCell::new(|| stops_by_resource(system));
     let seen = SeenRoles {
         replicas: &Vec::from_iter(disks.iter().map(|it| it.replica.clone())),
         configured: &Vec::from_iter(disks.iter().map(|it| it.configured.clone())),
         is_used_here: &|_| snapshot.running_domain().is_some(),
-        stops_on: &|name| stops_on(system, name),
+        stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     last_writers::update(system, |all| last_primary::update_writers(all, &seen));
     last_primaries::update(system, |records| {
@@ -42,11 +45,12 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
     if !drbd.read_errors.is_empty() {
         return;
     }
+    let stops = LazyCell::new(|| stops_by_resource(system));
     let seen = SeenRoles {
         replicas: &drbd.replicas,
         configured: &drbd.conf.resources,
         is_used_here,
-        stops_on: &|name| stops_on(system, name),
+        stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     last_writers::update(system, |all| last_primary::update_writers(all, &seen));
     last_primaries::update(system, |records| {
@@ -54,9 +58,9 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
     });
 }
 
-/// The lists tell which domUs are on the resource, without any config being read.
-fn stops_on(system: &dyn System, resource: &ResourceName) -> StopSerials {
-    let mut stops = StopSerials::new();
+/// The lists tell which domUs are on a resource, without any config being read.
+fn stops_by_resource(system: &dyn System) -> BTreeMap<ResourceName, StopSerials> {
+    let mut stops = BTreeMap::<_, StopSerials>::new();
     let mut marks = domu_notes::marks(system);
     marks.retain(|_, mark| mark.off);
     if marks.is_empty() {
@@ -65,12 +69,13 @@ fn stops_on(system: &dyn System, resource: &ResourceName) -> StopSerials {
     let own = domu_lists::read_own(system).list;
     let received = domu_lists::all_received(system);
     for (domu, mark) in marks {
-        let mut records = received
+        let records = received
             .values()
             .chain([&own])
             .filter_map(|list| list.current_record(&domu));
-        if records.any(|record| record.resources.contains(resource)) {
-            stops.insert(domu, mark.serial);
+        for resource in records.flat_map(|record| &record.resources) {
+            let on_it = stops.entry(resource.clone()).or_default();
+            on_it.insert(domu.clone(), mark.serial);
         }
     }
     stops

@@ -9,7 +9,7 @@ use crate::system::System;
 const PATH: &str = "/var/lib/xen-migrate/last-primaries.json";
 
 pub(crate) fn read(system: &dyn System) -> LastPrimaries {
-    cache::read(system, PATH)
+    cache::read_latest(system, PATH)
 }
 
 pub(crate) fn update(system: &dyn System, change: impl FnOnce(&mut LastPrimaries)) {

@@ -10,7 +10,7 @@ use crate::system::System;
 const PATH: &str = "/var/lib/xen-migrate/last-writers.json";
 
 pub(crate) fn read(system: &dyn System) -> LastWriters {
-    cache::read(system, PATH)
+    cache::read_latest(system, PATH)
 }
 
 pub(crate) fn update(system: &dyn System, change: impl FnOnce(&mut LastWriters)) {

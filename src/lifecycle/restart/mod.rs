@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{LockedDomu, stop};
 use crate::cli::lifecycle::StopArgs;
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
@@ -112,11 +112,17 @@ fn restart_here(
     let (domu, us) = (fleet.domu(name), &fleet.here.host);
     stop::check_may_stop(&domu)?;
     if domu.here().running_domain().is_none() {
-        let start = OwnCommand::Start(name).as_fix_if(msg!("it should run"));
-        return Err(refused(
-            name,
-            Note::new(msg!("{} is not running on {}", name, us), [start]),
-        ));
+        let mut note = Note::from(msg!("{} is not running on {}", name, us));
+        // The gate would object to this command's own lock.
+        drop(locked);
+        if let Some(why) = stop::obstacle_to_next_start(context, &domu) {
+            note.advice.push(Advice::Do(why.what));
+            note.advice.extend(why.advice);
+        } else {
+            note.advice
+                .push(OwnCommand::Start(name).as_fix_if(msg!("it should run")));
+        }
+        return Err(refused(name, note));
     }
     if let Some(why) = locked.host_state.drbd.read_errors.first() {
         return Err(refused(name, Message::plain(why.clone()).into()));

@@ -95,6 +95,15 @@ pub fn any_cut(world: &mut World) -> Option<String> {
     is_intact.then(|| format!("{cut} {a} {b}"))
 }
 
+pub fn mend_links_of_dead(world: &mut World) -> Result<(), Ended> {
+    for pair in world.truth(|fleet| Vec::from_iter(fleet.links.keys().cloned())) {
+        if world.dead().iter().any(|host| pair.contains(host)) {
+            world.play(format!("mend {pair}"))?;
+        }
+    }
+    Ok(())
+}
+
 fn mend_links(world: &mut World) -> Result<(), Ended> {
     for pair in world.truth(|fleet| Vec::from_iter(fleet.links.keys().cloned())) {
         world.play(format!("mend {pair}"))?;

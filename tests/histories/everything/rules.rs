@@ -10,6 +10,8 @@ use sim::judge::{self, alarms, copies, truth};
 
 const STATUS: &str = "xen-migrate status --fleet --exit-code";
 
+const TABLE: &str = "/etc/xen/migrate-tab.txt";
+
 /// How often the operator looks at `status --fleet` before giving up.
 const ROUNDS: usize = 6;
 
@@ -75,6 +77,15 @@ fn any_host_may_die(world: &mut World) -> Result<(), Ended> {
         world.fail(Rule::Green, what, "expect exit 1", Vec::new());
         return Ok(());
     }
+    // Only a start could have shown this fault.
+    for fault in world
+        .armed
+        .clone()
+        .iter()
+        .filter(|it| it.contains("xl create"))
+    {
+        world.play(format!("disarm {fault}"))?;
+    }
     world.play(format!("power off {victim}"))?;
     let first_down = |world: &World| {
         let mut guests = guests.iter();
@@ -125,7 +136,28 @@ fn follow_status(world: &mut World) -> Result<Ran, Ended> {
 fn follow_status_on(world: &mut World, host: Host) -> Result<Ran, Ended> {
     let status = world.run(host, STATUS)?;
     follow(world, &status, &mut Vec::new())?;
+    delete_second_entries(world, &status)?;
     Ok(status)
+}
+
+/// This advice has no command: "Delete its line on the one that is not its home."
+fn delete_second_entries(world: &mut World, status: &Ran) -> Result<(), Ended> {
+    let lines = status.err.lines();
+    for line in lines.filter(|line| line.ends_with("list it as their own")) {
+        let Some((guests, hosts)) = line.split_once(": both ") else {
+            continue;
+        };
+        let host = hosts.split(' ').next().unwrap_or_default();
+        let table = world.hosts.lab.file(host, TABLE).unwrap_or_default();
+        let mut kept = Vec::from_iter(table.lines());
+        kept.retain(|entry| {
+            guests
+                .split(", ")
+                .all(|it| entry.split(' ').next() != Some(it))
+        });
+        world.play(format!("file {host} {TABLE}: {}\\n", kept.join("\\n")))?;
+    }
+    Ok(())
 }
 
 /// Also follows the advice of advised commands. `followed` keeps that from going in a circle.
@@ -177,7 +209,8 @@ pub fn advice_leads_to_ok(world: &mut World) -> Result<(), Ended> {
             return any_host_may_die(world);
         }
         let problem = first_problem(&status);
-        if problems.iter().filter(|it| **it == problem).count() == 2 {
+        let is_stuck = problems.iter().filter(|it| **it == problem).count() >= 2;
+        if is_stuck && !world.truth(truth::is_healthy) {
             break;
         }
         problems.push(problem);

@@ -1,5 +1,6 @@
 //! The hosts of a history, and the scenario that is written while it is played.
 
+use super::faults;
 use super::site::{Cluster, Site};
 use crate::FailedHistory;
 use crate::dice::Dice;
@@ -127,6 +128,10 @@ impl World {
         self.errors.begin();
         let ran = self.hosts.run_and_agree(host, command);
         self.judge_harm(std::slice::from_ref(&ran))?;
+        // The operator heeds this warning, which stands for a stated limit.
+        if ran.err.contains("Keep it off until the link works") {
+            faults::mend_links_of_dead(self)?;
+        }
         Ok(ran)
     }
 

@@ -26,6 +26,7 @@ mod stop_marks;
 pub(crate) use domains::running_twice_warning;
 
 use super::disk_in_use::{blocked_io_problem, replication_problems};
+use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
@@ -43,6 +44,7 @@ impl<'a> Domu<'a> {
             return vec![self.problem_on(self.here(), self.running_twice())];
         }
         let mut found = Vec::from_iter(self.two_homes_problem());
+        let has_two_homes = !found.is_empty();
         let is_at_rest = !self.is_busy() && !self.is_rebooting();
         for on in &self.hosts {
             let mut problems = self.problems_of_host(on, is_at_rest);
@@ -64,6 +66,10 @@ impl<'a> Domu<'a> {
             found.extend(self.rehomed_while_away());
             found.extend(self.stop_mark_problems());
             found.extend(self.mismatch_problems());
+        }
+        if has_two_homes {
+            // Each home would fetch it from the other.
+            found.retain(|each| each.problem != Problem::StartedElsewhere);
         }
         found.extend(self.second_writer_problem());
         found.extend(self.stalled_resync());
@@ -212,7 +218,10 @@ impl<'a> Domu<'a> {
         let would_bridge_a_split = problem
             .resource_to_attach()
             .is_some_and(|name| self.has_failed_disk_between_sides(name));
+        let needed = problem.host_needed_by_recover(on);
+        let awaited = needed.filter(|host| self.answer_status(host) == AnswerStatus::Unanswered);
         DomuProblem {
+            awaited_host: awaited.cloned(),
             connect_refusal,
             would_bridge_a_split,
             domu: self.name.clone(),

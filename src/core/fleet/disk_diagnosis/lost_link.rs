@@ -98,8 +98,8 @@ impl<'a> Domu<'a> {
             };
         }
         // Nothing is known of the other host, so it may have died with the domU. A failover needs
-        // a disk here.
-        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) && !disk.has_failed() {
+        // a config and usable disks here.
+        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) && on.can_start() {
             LinkFix::Failover
         } else {
             LinkFix::Nothing

@@ -54,7 +54,7 @@ impl Fleet {
     /// A host stops counting as unrelated if it is remembered with a domU that no survivor has.
     pub(crate) fn need_last_hosts_of_unseen_domus(&mut self) {
         for asked in std::mem::take(&mut self.unrelated_hosts) {
-            let remembered = self.here.remembered.domus_on(&asked.host);
+            let remembered = self.here.remembered.domus_wanted_on(&asked.host);
             let domus = self.domus_named(&remembered);
             if domus.iter().any(Domu::is_unknown_to_survivors) {
                 self.others.push(asked);

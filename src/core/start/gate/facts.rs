@@ -105,6 +105,13 @@ impl<'a> StartFacts<'a> {
         replicas.find(|r| r.resource == *name && r.is_up())
     }
 
+    /// Whether even a failover could not start the domU from the disks in reach.
+    pub(in crate::core::start) fn lacks_usable_disk(&self) -> bool {
+        let resources = storage::all_resources_of(self.disks).into_iter();
+        let mut replicas = resources.filter_map(|name| self.replica(name));
+        replicas.any(Replica::reaches_no_usable_disk)
+    }
+
     /// Whether the domU is on a shared resource, or may be, and writes to no resource of its own.
     pub(in crate::core::start) fn is_shared_only(&self) -> bool {
         storage::is_shared_only(self.disks)

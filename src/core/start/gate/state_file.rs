@@ -155,6 +155,9 @@ fn where_it_may_run(
     if is_cut_off {
         // That host may be dead, so the domU's home offers a failover.
         return match entry.state {
+            MigrationState::Away if facts.lacks_usable_disk() => {
+                Note::new(msg!("on {}", host), [Advice::bring_back(host)])
+            }
             MigrationState::Away => {
                 Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
             }

@@ -120,15 +120,6 @@ pub(in crate::core::start) fn objection_to_peer(
             // If the peer was declared dead and that no longer counts, the objection says why.
             let what = absent::why_declaration_has_lapsed(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
-            // A failover would be refused.
-            if facts
-                .replica(name)
-                .is_some_and(Replica::has_lost_resync_source)
-            {
-                let advice =
-                    Advice::Do(msg!("Bring {} back: it may have the only good disk.", host));
-                return Note::new(what, [advice]);
-            }
             Note::new(what, [advice_to_fail_over(facts, configured, &host)])
         }
     }
@@ -136,6 +127,9 @@ pub(in crate::core::start) fn objection_to_peer(
 
 /// The failover without `host`. While the home is up, it has to be typed there.
 fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host: &str) -> Advice {
+    if facts.lacks_usable_disk() {
+        return Advice::bring_back(host);
+    }
     let visit = facts
         .state_entry
         .filter(|entry| entry.state == MigrationState::Visiting);

@@ -130,6 +130,10 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     if !lab.with(|fleet| truth::is_calm(fleet) && advice.answer(fleet).can_be_true()) {
         return Ok(());
     }
+    // A `Fix` cannot foresee a loss that DRBD has yet to notice.
+    if advice.condition.is_none() && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
+        return Ok(());
+    }
     let must_wait = |fleet: &Fleet| truth::has_unnoticed_loss(fleet) || truth::has_resync(fleet);
     let mut copy = Recording::copy_after(lab, must_wait);
     if copy.lab.with(|fleet| must_wait(fleet)) {

@@ -67,6 +67,7 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             "it was not paused on purpose"
             | "its memory need not be examined"
             | "its console is of no more use"
+            | "it has, or you are unsure"
             | "the maintenance is over"
             | "it is over"
             | "the work is done",
@@ -80,19 +81,26 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             | "the newer data cannot be rescued",
             _,
         ) => Answer::Reluctantly,
+        // The guests have gone on without those writes.
+        ("what only HOST has may be lost", _) if truth::is_healthy(fleet) => Answer::Gladly,
+        ("its logical volume is gone", Some(resource)) => {
+            let host = command.rsplit(' ').next().unwrap_or_default();
+            let has_left = resource.on.get(host).is_some_and(|it| it.is_undefined);
+            (has_left && truth::is_whole(fleet)).into()
+        }
         // The work on a disk needs all its hosts.
         ("it can go on" | "it was interrupted" | "HOST is up", _) => truth::is_whole(fleet).into(),
         ("it should run on HOST", _) => gladly_if(truth::is_healthy(fleet)),
-        ("HOST is to be its standby", _) => gladly_if(truth::is_whole(fleet)),
+        ("HOST is to be its standby" | "it is retired", _) => gladly_if(truth::is_whole(fleet)),
         ("you no longer need it", _) => {
             gladly_if(command.starts_with("lvremove") || truth::is_whole(fleet))
         }
-        ("its data is not newer", _) => {
+        ("its data is not newer" | "the failed disk has no newer data", _) => {
             let mut guests = command
                 .split(' ')
                 .filter(|it| fleet.guests.contains_key(*it));
             guests
-                .any(|it| truth::has_last_write(fleet, it, here))
+                .any(|it| truth::has_last_write(fleet, it, here) && could_run(fleet, command))
                 .into()
         }
         ("you have found the cause", _) => {

@@ -13,6 +13,8 @@ pub struct Guest {
     pub wish: Wish,
     /// The hosts that have had no chance to learn that it is new, or runs again after a `stop`.
     pub unaware: BTreeSet<String>,
+    /// The hosts that no list has told of that, although they may have seen its disks in use.
+    pub untold: BTreeSet<String>,
     /// The operator has accepted old data, and it has not run on that yet.
     pub may_start_on_old_data: bool,
     /// Its replicas may go separate ways, until they are connected again.
@@ -43,6 +45,10 @@ impl Fleet {
             guest.unaware = self.hosts.keys().cloned().collect();
         }
         guest.unaware.remove(host);
+        if is_news {
+            guest.untold.clone_from(&guest.unaware);
+        }
+        guest.untold.remove(host);
         if guest.wish == Wish::Off {
             guest.wish = Wish::Unclear;
         }
@@ -53,24 +59,46 @@ impl Fleet {
         let has_synced = ran.command.starts_with("xen-migrate check --sync");
         let has_looked = has_synced || ran.command == "hosts monitor";
         for name in Vec::from_iter(self.guests.keys().cloned()) {
+            let mut resources = truth::resources_of(self, &name).into_iter();
+            let has_seen = has_looked && resources.all(truth::is_replicated);
             let Some(place) = truth::runs_on(self, &name) else {
+                let has_seen_it_idle = has_seen && !truth::has_unnoticed_loss(self);
+                let guest = self.guests.get_mut(&name).expect("listed");
+                if has_seen_it_idle && guest.untold.contains(&ran.host) {
+                    guest.unaware.insert(ran.host.clone());
+                }
                 continue;
             };
             let has_sent = has_synced && place == ran.host
                 || ran.command == format!("xen-migrate start {name}");
-            let mut resources = truth::resources_of(self, &name).into_iter();
-            let has_seen = has_looked && resources.all(truth::is_replicated);
-            let mut unaware = self.guests[&name].unaware.clone();
-            unaware.retain(|host| {
-                let is_told = has_sent && truth::can_ask(self, place, host);
-                !(is_told || has_seen && *host == ran.host)
-            });
-            self.guests.get_mut(&name).expect("listed").unaware = unaware;
+            let mut told = Vec::from_iter(self.hosts.keys().cloned());
+            told.retain(|host| has_sent && truth::can_ask(self, place, host));
+            let guest = self.guests.get_mut(&name).expect("listed");
+            if has_seen {
+                guest.unaware.remove(&ran.host);
+            }
+            guest.unaware.retain(|host| !told.contains(host));
+            guest.untold.retain(|host| !told.contains(host));
         }
     }
 
     pub(crate) fn note_command(&mut self, ran: &Ran) {
-        if ran.code == 0 && self.guests.values().any(|it| !it.unaware.is_empty()) {
+        // The guest's writes show only its first start on a disk.
+        for (name, guest) in self.guests.clone() {
+            let has_started = ran.command == format!("xen-migrate start {name}")
+                && ran.out.contains("is now running");
+            if (guest.wish == Wish::Off || has_started)
+                && let Some(host) = truth::runs_on(self, &name).map(String::from)
+            {
+                self.note_start(&name, &host, guest.resources);
+            }
+        }
+        if ran.code == 0
+            && self
+                .guests
+                .values()
+                .any(|it| it.unaware.len() + it.untold.len() > 0)
+        {
             self.note_news(ran);
         }
         let words = ran.command.split(' ');

@@ -151,6 +151,11 @@ pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
         }
     }
     asked.retain(|host| !fleet.guests[guest].unaware.contains(*host));
+    // To them, its idle disks show that nothing is meant to run there.
+    if runs_on(fleet, guest).is_none() && resources_of(fleet, guest).into_iter().all(is_replicated)
+    {
+        asked.retain(|host| !fleet.guests[guest].untold.contains(*host));
+    }
     let has_data = |resource: &&Resource| {
         let mut hosts = hosts_of(resource).into_iter();
         hosts.any(|it| asked.contains(&it) && !resource.on[it].client && !resource.on[it].blank)

@@ -271,8 +271,8 @@ impl Checks<'_> {
         let domu = &source.domu;
         if source.is_kept_off() || target.is_kept_off() {
             let what = msg!("{} is marked as stopped", domu);
-            let start = OwnCommand::Start(domu).as_fix().on(&source.host);
-            self.add_objection(Check::Domu, what, start);
+            let start = OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu));
+            self.add_objection(Check::Domu, what, start.on(&source.host));
         }
     }
 
