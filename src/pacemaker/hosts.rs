@@ -4,7 +4,9 @@
 //! date, and watches the [`fencer`] and the [`units`]. None of that can make an action fail:
 //! Pacemaker would answer a failure by a restart, and in the end by a fence.
 
-use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, switches, units};
+use super::{
+    OcfExit, after_fence, fencer, maintenance, old_data, quorum, stalled_writes, switches, units,
+};
 use crate::core::cluster::attributes::{FAILED_OVER, UNPROTECTED, unprotected_value};
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
@@ -79,7 +81,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         .iter()
         .any(|node| node.was_fenced && !node.name.same_host(&us));
     let drbd = cluster_drbd::read(system, &us);
-    kept = kept.and(cluster_drbd::keep_conf(system, &drbd));
+    kept = kept.and(stalled_writes::keep_conf(system, &drbd));
     roles::note_without_domains(system, &drbd);
     let stalls = stalls::abandoned(system, &drbd);
     if after_fence::is_running(system) {

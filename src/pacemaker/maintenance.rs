@@ -51,7 +51,7 @@ pub(super) fn end_if_due(context: Context<'_>) -> Result<(), Message> {
     }
     // Pacemaker's monitor does not run meanwhile.
     let us = hostname::host(system)?;
-    let kept = cluster_drbd::keep_conf(system, &cluster_drbd::read(system, &us));
+    let kept = stalled_writes::keep_conf(system, &cluster_drbd::read(system, &us));
     stalled_writes::decide_again(context, &us);
     kept
 }

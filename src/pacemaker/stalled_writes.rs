@@ -5,12 +5,24 @@
 
 use super::handler;
 use crate::core::fencing::{ClusterView, PeerInCluster};
+use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::core::names::unique;
 use crate::host::act::stalls;
 use crate::host::context::Context;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers;
+use crate::host::store::last_drbd_conf;
+use crate::system::System;
+
+/// Saves drbd.conf, so that a stall can be ended while it cannot be read.
+pub(super) fn keep_conf(system: &dyn System, drbd: &DrbdState) -> Result<(), Message> {
+    match drbd.conf_read_error() {
+        Some(_) => Ok(()),
+        None => last_drbd_conf::save(system, &drbd.conf),
+    }
+}
 
 /// Decides on each stall as the handler would, which can take half a minute for each.
 pub(super) fn decide_again(context: Context<'_>, us: &HostName) {

@@ -1,7 +1,7 @@
 //! Names the orphans that `failover ALL` has not started, and says who can start them: Pacemaker,
 //! another host, or the operator with a further command.
 //!
-//! The advice about an [`Orphan`] is for the host that could start it, or else for this host.
+//! The advice about an orphan is for the host that could start it.
 
 use std::slice;
 

@@ -1,7 +1,6 @@
 //! Reads DRBD for the cluster's own work, which must go on when drbd.conf cannot be read.
 
 use super::inspect::{DrbdState, read_drbd_conf};
-use crate::core::message::Message;
 use crate::core::names::HostName;
 use crate::host::store::last_drbd_conf;
 use crate::system::System;
@@ -14,14 +13,6 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> DrbdState {
         drbd.read_errors.clear();
     }
     drbd.with_current_replicas(system)
-}
-
-/// Saves drbd.conf for a time when it cannot be read.
-pub(crate) fn keep_conf(system: &dyn System, drbd: &DrbdState) -> Result<(), Message> {
-    match drbd.conf_read_error() {
-        Some(_) => Ok(()),
-        None => last_drbd_conf::save(system, &drbd.conf),
-    }
 }
 
 /// Returns whether the last readable drbd.conf had to stand in. The error stays, so a stalled domU
