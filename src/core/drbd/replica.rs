@@ -204,7 +204,7 @@ impl Replica {
         volumes.any(|v| v.disk.is_unusable() && !self.is_up_to_date_on_peer(v.number))
     }
 
-    fn is_up_to_date_on_peer(&self, volume: u32) -> bool {
+    pub(crate) fn is_up_to_date_on_peer(&self, volume: u32) -> bool {
         let connected = self
             .peers
             .iter()

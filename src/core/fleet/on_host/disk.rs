@@ -2,7 +2,7 @@
 //! each other host of the resource.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Disk, NO_DISK, Replica, ResourceConfig, Role, Suspension};
+use crate::core::drbd::{NO_DISK, Replica, ResourceConfig, Role, Suspension};
 use crate::core::last_primary::LastPrimary;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::status_file::Moment;
@@ -113,16 +113,10 @@ impl<'a> DiskOnHost<'a> {
 
     /// Whether a volume has no disk here on purpose, and no connected host has a good one for it.
     pub(in crate::core::fleet) fn reaches_no_disk(&self) -> bool {
-        let connected = self.links.iter().filter(|link| link.is_connected());
-        let peers = connected.filter_map(|link| link.peer);
-        let peer_volumes = peers.flat_map(|peer| &peer.volumes);
-        let up_to_date_on_peers: Vec<u32> = peer_volumes
-            .filter(|volume| volume.disk == Disk::UpToDate)
-            .map(|volume| volume.number)
-            .collect();
         let mut volumes = self.configured.iter().flat_map(|file| &file.volumes);
-        volumes
-            .any(|volume| volume.disk == NO_DISK && !up_to_date_on_peers.contains(&volume.number))
+        volumes.any(|volume| {
+            volume.disk == NO_DISK && !self.replica.is_up_to_date_on_peer(volume.number)
+        })
     }
 
     /// Whether this host is Primary, and its writes wait or fail because too few hosts are
