@@ -70,7 +70,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
             log_error(system, fences::save(system, &records));
         }
     }
-    stalled_writes::decide_again(context, &us);
+    stalled_writes::decide_again(context, &us, &cluster_drbd::read(system, &us));
     for record in &records {
         if shows_life(system, &us, record) {
             end_fence(system, &record.host)?;

@@ -51,8 +51,9 @@ pub(super) fn end_if_due(context: Context<'_>) -> Result<(), Message> {
     }
     // Pacemaker's monitor does not run meanwhile.
     let us = hostname::host(system)?;
-    let kept = stalled_writes::keep_conf(system, &cluster_drbd::read(system, &us));
-    stalled_writes::decide_again(context, &us);
+    let drbd = cluster_drbd::read(system, &us);
+    let kept = stalled_writes::keep_conf(system, &drbd);
+    stalled_writes::decide_again(context, &us, &drbd);
     kept
 }
 

@@ -10,8 +10,8 @@ use crate::core::names::HostName;
 use crate::core::names::unique;
 use crate::host::act::stalls;
 use crate::host::context::Context;
+use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers;
 use crate::host::store::last_drbd_conf;
 use crate::system::System;
@@ -25,10 +25,9 @@ pub(super) fn keep_conf(system: &dyn System, drbd: &DrbdState) -> Result<(), Mes
 }
 
 /// Decides on each stall as the handler would, which can take half a minute for each.
-pub(super) fn decide_again(context: Context<'_>, us: &HostName) {
+pub(super) fn decide_again(context: Context<'_>, us: &HostName, drbd: &DrbdState) {
     let system = context.system;
-    let drbd = cluster_drbd::read(system, us);
-    let stalls = stalls::abandoned(system, &drbd);
+    let stalls = stalls::abandoned(system, drbd);
     // A silent peer whose fence is open would cost a timeout for each disk, and hold up what has to
     // follow that fence.
     let links = stalls.iter().flat_map(|stall| &stall.lost_links);
