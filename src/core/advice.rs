@@ -30,6 +30,10 @@ impl Advice {
         OwnCommand::Recover(domu).as_fix()
     }
 
+    pub(crate) fn recover_once_reachable(domu: &DomuName, host: impl ToMessage) -> Advice {
+        Advice::recover(domu).when(msg!("{} is reachable again", host))
+    }
+
     pub(crate) fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
         OwnCommand::failover(domu).as_fix_if(msg!("{} is dead", host))
     }

@@ -24,6 +24,20 @@ pub struct LastPrimary {
     /// The stops that were known here when that host was last seen using the resource.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     earlier_stops: StopSerials,
+    #[serde(default)]
+    pub contact: Contact,
+}
+
+/// What has become of a last Primary.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Contact {
+    #[default]
+    Connected,
+    Lost,
+    /// It was lost, and is now Secondary. Its guest has died with it, so the record stays until
+    /// that host can tell whether the guest should run.
+    Back,
 }
 
 impl LastPrimary {
@@ -86,14 +100,23 @@ fn record_of(
         return Some(LastPrimary {
             host: host.clone(),
             earlier_stops: (seen.stops_on)(&replica.resource),
+            contact: Contact::Connected,
         });
     }
     let before = before?;
     let has_let_go = links
         .iter()
         .any(|link| link.leads_only_to(&before.host) && link.is_secondary());
-    if has_let_go || (replica.role == Role::Primary && (seen.is_used_here)(&replica.resource)) {
+    if replica.role == Role::Primary && (seen.is_used_here)(&replica.resource) {
         return None;
     }
-    Some(before.clone())
+    let contact = match (has_let_go, before.contact) {
+        (true, Contact::Connected) => return None,
+        (true, _) => Contact::Back,
+        (false, _) => Contact::Lost,
+    };
+    Some(LastPrimary {
+        contact,
+        ..before.clone()
+    })
 }

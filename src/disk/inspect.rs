@@ -25,7 +25,7 @@ use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, domu_notes, former_replicas, growing_disks,
-    last_primaries, remembered_fleet, status_file,
+    last_primaries, maintenance, remembered_fleet, status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -66,6 +66,7 @@ pub(super) fn inspect(
         last_fills: BTreeMap::new(),
         connections: BTreeMap::new(),
         can_rehearse: true,
+        is_in_maintenance: maintenance::description(system).is_some(),
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
             .into_iter()

@@ -15,7 +15,7 @@ use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::old_copies;
-use crate::host::peers::Peers;
+use crate::host::peers::{Peers, roles};
 use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
 use crate::system::System;
@@ -89,12 +89,24 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     }
 }
 
+/// The remembered hosts that the present peers of this one lead to. Its own record may be older.
+pub(super) fn other_hosts(system: &dyn System, here: &Inventory) -> Vec<HostName> {
+    let mut remembered = remembered_fleet::read(system);
+    if here.read_errors.is_empty() {
+        SeenHost::of(here).note_in(&mut remembered);
+    }
+    remembered.other_hosts(&here.host)
+}
+
 /// Notes what the hosts have answered when they were asked about all their domUs.
 pub(crate) fn remember_answers(
     system: &dyn System,
     us: &HostName,
     inventories: &[&Inventory],
 ) -> RememberedFleet {
+    for inventory in inventories {
+        roles::note_news_from(system, &inventory.host);
+    }
     remembered_fleet::update(system, us, |remembered| {
         merge_records(remembered, inventories);
         for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {

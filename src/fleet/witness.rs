@@ -2,10 +2,10 @@
 //! guest behind a cut link would count as down.
 
 use super::memory;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Fleet, Verdict, WitnessedGuests};
 use crate::core::inventory::{ANSWERS_PING, InventoryScope, Reachability};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::names::{HostName, has_host};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::peers::Peers;
@@ -25,7 +25,7 @@ pub(crate) fn ask_witnesses_for_guests(system: &dyn System, fleet: &mut Fleet) {
         let witness = RemoteHost::new(system, &fleet.here.host, &probe.witness);
         if let Ok(domus) = witness.running_on(&probe.host) {
             seen_hosts.push(&probe.host);
-            fleet.running_behind_witnesses.extend(domus);
+            fleet.behind_witnesses.push((probe.host.clone(), domus));
         }
     }
 }
@@ -35,23 +35,27 @@ pub(crate) fn ask_witnesses_for_guests(system: &dyn System, fleet: &mut Fleet) {
 pub(crate) fn guests_running_on(
     system: &dyn System,
     host: &HostName,
-) -> Result<Vec<DomuName>, Message> {
+) -> Result<WitnessedGuests, Message> {
     let us = hostname::host(system)?;
     let is_in_fleet = has_host(&remembered_fleet::read(system).other_hosts(&us), host)
         || drbd_state(system, &us).is_in_conf(host);
     if !is_in_fleet {
-        return Ok(Vec::new());
+        return Ok(WitnessedGuests::default());
     }
     let (hosts, all_domus) = ([host.clone()], [InventoryScope::default()]);
-    let mut running = Vec::new();
+    let mut seen = WitnessedGuests::default();
     for (_, answer) in Peers::new(system, &us).inventories(system, &hosts, &all_domus, &[]) {
         let inventory = answer.map_err(|error| error.message())?;
-        let remembered = memory::remember_answers(system, &us, &[&inventory]).domus_on(host);
+        let remembered = memory::remember_answers(system, &us, &[&inventory]).domus_wanted_on(host);
         for domu in Fleet::local(inventory).domus_named(&remembered) {
             if domu.runs_here() {
-                running.push(domu.name);
+                seen.running.push(domu.name);
+            } else if domu.verdict() == Verdict::Down
+                && domu.here().exclusive_disks().any(|it| it.is_primary())
+            {
+                seen.down.push(domu.name);
             }
         }
     }
-    Ok(running)
+    Ok(seen)
 }

@@ -7,6 +7,7 @@
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
 use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::{OutlivedDisk, peer_without_disk};
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
@@ -62,6 +63,23 @@ pub(crate) fn find(
         (current == recorded).then_some(current)
     };
     names.iter().filter_map(valid_record).collect()
+}
+
+/// The domU's resources on which a peer's disk has failed, and was not outlived here.
+pub(crate) fn uncompared_disks(
+    system: &dyn System,
+    drbd: &DrbdState,
+    domu: &DomuSnapshot,
+) -> Vec<ResourceName> {
+    let mut names = Vec::new();
+    for replica in domu.replicas.iter().map(|it| &it.replica) {
+        if replica.uncompared_peer_volume().is_some()
+            && find(system, drbd, &[&replica.resource]).is_empty()
+        {
+            names.push(replica.resource.clone());
+        }
+    }
+    names
 }
 
 /// The peer's failed disk, as DRBD shows it now. `None` unless DRBD is 8.4 or 9, the peer has lost

@@ -213,7 +213,11 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
         if let Some(entry) = on_host.state_entry
             && needs_recovery(snapshot)
         {
-            return Err(session::unfinished_migration_failure(entry));
+            let here = domu
+                .here()
+                .snapshot
+                .filter(|_| domu.on(&entry.host).is_none());
+            return Err(session::unfinished_migration_failure(entry, here));
         }
         if !snapshot.read_errors.is_empty() {
             let why = msg!("{}: {}", on_host.host, snapshot.read_errors.join("; "));

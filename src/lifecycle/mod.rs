@@ -90,9 +90,10 @@ impl LockedDomu {
             return Err(fleet::domu_not_found(context, &locked.host_state, domu));
         }
         match &locked.here.state_entry {
-            Some(entry) if entry.is_unfinished() => {
-                Err(session::unfinished_migration_failure(entry))
-            }
+            Some(entry) if entry.is_unfinished() => Err(session::unfinished_migration_failure(
+                entry,
+                Some(&locked.here),
+            )),
             _ => Ok(locked),
         }
     }

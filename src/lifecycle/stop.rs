@@ -190,7 +190,11 @@ pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
         {
             let us = domu.here().host;
             if on_host.host == us || entry.host.same_host(us) {
-                return Err(session::unfinished_migration_failure(entry));
+                let here = domu
+                    .here()
+                    .snapshot
+                    .filter(|_| domu.on(&entry.host).is_none());
+                return Err(session::unfinished_migration_failure(entry, here));
             }
             // This host knows nothing of a migration between two others.
             let advice = Advice::recover(name).on(on_host.host);

@@ -8,9 +8,10 @@ use crate::core::absence::SurvivorView;
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::fencing::DataState;
+use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::names::HostName;
 use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
 use crate::core::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,7 @@ pub enum Answer {
     #[serde(rename = "heard")]
     Probed(Vec<(HostName, Reachability)>),
     /// The answer to `RunningOn`.
-    Running(Vec<DomuName>),
+    Running(WitnessedGuests),
     /// The answer to `Absences`: the answering host's own view of those resources.
     Absences(Vec<SurvivorView>),
     /// The answer to `Moved`: whether the host still has the resource.

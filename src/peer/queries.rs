@@ -4,6 +4,7 @@
 
 use super::{Answer, DomuAndResources, PeerError, Pong, RemoteHost, retry};
 use crate::core::fencing::{DataState, data_state};
+use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, RequestKind};
@@ -45,7 +46,7 @@ impl RemoteHost<'_> {
     }
 
     /// Asks which domUs run on a host that only the peer can reach.
-    pub(crate) fn running_on(&self, host: &HostName) -> Result<Vec<DomuName>, PeerError> {
+    pub(crate) fn running_on(&self, host: &HostName) -> Result<WitnessedGuests, PeerError> {
         let call = self.build_call(RequestKind::RunningOn { host: host.clone() }, 60);
         match self.read_answer(self.system.run(&call))? {
             Answer::Running(domus) => Ok(domus),

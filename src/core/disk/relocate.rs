@@ -286,6 +286,13 @@ fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Adv
             let consent = msg!("what only {} has may be lost", from);
             return Some(OwnCommand::Stop(domu).as_fix_if(consent).on(from));
         }
+        if survey.find(to).is_some_and(|it| it.is_in_maintenance) {
+            return Some(Advice::Do(msg!(
+                "Migrate {} to {} when the maintenance there is over.",
+                domu,
+                to
+            )));
+        }
         let mut advice =
             OwnCommand::Migrate { domu, to }.as_fix_if(msg!("{} should run on {}", domu, to));
         let has_other_home = job.staying_sites().any(|site| {

@@ -60,6 +60,8 @@ pub(crate) struct HostDisks {
     pub former_replicas: Vec<FormerReplica>,
     pub has_migration_key: bool,
     pub is_in_cluster: bool,
+    #[serde(default)]
+    pub is_in_maintenance: bool,
     /// The path of `xen-drbd`, if the resources there should have its handlers.
     pub handler_program: Option<String>,
 

@@ -58,7 +58,9 @@ impl DomuProblem {
                 ends.sort();
                 (Cause::LostLink(ends), None)
             }
-            Problem::StartedElsewhere if !self.is_in_maintenance => (Cause::AwayFromHome, None),
+            Problem::StartedElsewhere if !self.is_in_maintenance && !self.has_failed_disk => {
+                (Cause::AwayFromHome, None)
+            }
             Problem::PeerNotNotified(absent)
             | Problem::CleanupPending {
                 waits_for: Some(absent),

@@ -12,6 +12,7 @@
 //! A host may be asked under another name than its own, so a name from elsewhere is compared with
 //! `same_host`. `==` is only for the name that a host gives itself in its inventory.
 
+use super::WitnessedGuests;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
@@ -35,8 +36,8 @@ pub struct Fleet {
     pub unrelated_hosts: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
     pub probe_results: Vec<ProbeResult>,
-    /// The domUs that run on silent hosts, as a witness has just seen. Only `status` asks for that.
-    pub running_behind_witnesses: Vec<DomuName>,
+    /// What witnesses have just seen on silent hosts. Only `status` asks for that.
+    pub behind_witnesses: Vec<(HostName, WitnessedGuests)>,
 }
 
 /// What a host answered when it was asked for its inventory.
@@ -131,7 +132,7 @@ impl Fleet {
             others,
             unrelated_hosts: Vec::new(),
             probe_results: Vec::new(),
-            running_behind_witnesses: Vec::new(),
+            behind_witnesses: Vec::new(),
         }
     }
 

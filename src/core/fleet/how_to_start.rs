@@ -120,9 +120,12 @@ impl DomuOnHost<'_> {
         })
     }
 
-    /// If a disk has failed here: a connected host on which all disks of the domU may be the newest.
+    /// If a failed disk keeps the domU from starting here: a host on which all its disks may be the
+    /// newest.
     fn host_in_place_of_failed_disk(&self) -> Option<&HostName> {
-        let failed = self.exclusive_disks().find(|disk| disk.has_failed())?;
+        let Some(failed) = self.exclusive_disks().find(|disk| disk.has_failed()) else {
+            return self.may_failed_peer_disk_be_newer().then_some(self.host);
+        };
         let has_whole_disk = |link: &DrbdLink<'_>| {
             let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
             link.is_connected() && volumes.all(|volume| volume.disk.may_be_newest())
@@ -132,6 +135,11 @@ impl DomuOnHost<'_> {
             let mut disks = self.exclusive_disks();
             disks.all(|disk| disk.link_to(host).is_some_and(has_whole_disk))
         })
+    }
+
+    fn may_failed_peer_disk_be_newer(&self) -> bool {
+        let uncompared = self.snapshot.map(|it| &it.uncompared_disks);
+        uncompared.is_some_and(|names| !names.is_empty())
     }
 
     /// Completes the advice for a command that brings the domU to this host: it is to be typed

@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
-use crate::core::last_primary::LastPrimary;
+use crate::core::last_primary::{Contact, LastPrimary};
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 use std::collections::BTreeSet;
@@ -112,8 +112,9 @@ impl Fleet {
     /// The unclaimed resources of this standby, each with the host that was using it.
     fn unclaimed_on<'a>(&self, standby: &'a Inventory) -> Vec<(&'a ResourceName, &'a HostName)> {
         let mut unclaimed = Vec::new();
-        for (name, LastPrimary { host, .. }) in &standby.last_primaries {
-            if self.has_answered(host) || self.sign_of_life(host).is_some() {
+        for (name, LastPrimary { host, contact, .. }) in &standby.last_primaries {
+            let may_still_use_it = *contact != Contact::Back && self.sign_of_life(host).is_some();
+            if self.has_answered(host) || may_still_use_it {
                 continue;
             }
             // Another pair of hosts may have a resource of the same name.

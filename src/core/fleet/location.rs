@@ -196,9 +196,10 @@ impl<'a> Domu<'a> {
 // What DRBD adds to a location.
 impl Domu<'_> {
     /// Whether DRBD shows that the domU runs: its host is unseen, but is Primary, and DRBD is
-    /// connected to it right now.
+    /// connected to it right now. A witness may know better.
     pub(crate) fn is_shown_running_by_drbd(&self) -> bool {
         matches!(self.location, Location::PrimaryOn(_))
+            && !self.is_shown_down_by_witness()
             && self
                 .links_to_possible_hosts()
                 .iter()

@@ -50,6 +50,7 @@ mod drbd_column;
 mod failed_disk;
 mod failover_risk;
 mod hosts;
+mod how_to_recover;
 pub(crate) mod how_to_start;
 mod last_use;
 mod listing;
@@ -104,4 +105,5 @@ pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_r
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Trail, TrailSources, third_primary};
 pub(crate) use verdict::Verdict;
+pub use verdict::WitnessedGuests;
 pub(crate) use votes::Resets;

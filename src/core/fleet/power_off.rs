@@ -82,7 +82,7 @@ impl Fleet {
             others,
             unrelated_hosts: Vec::new(),
             probe_results: Vec::new(),
-            running_behind_witnesses: Vec::new(),
+            behind_witnesses: Vec::new(),
         }
     }
 

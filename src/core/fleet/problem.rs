@@ -30,8 +30,10 @@ pub struct DomuProblem {
     pub(super) how_to_start: Advice,
     /// The host is in maintenance, and so takes no domU.
     pub(super) is_in_maintenance: bool,
-    /// The host without which `recover` cannot end the problem, if it has not answered.
-    pub(super) awaited_host: Option<HostName>,
+    /// A disk of the domU has failed there, so it cannot migrate to that host.
+    pub(super) has_failed_disk: bool,
+    /// What stands for `recover`, which may have to wait for another host.
+    pub(super) how_to_recover: Vec<Advice>,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
     /// The usual advice attaches a disk between two others that are disconnected from each other.

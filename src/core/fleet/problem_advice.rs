@@ -32,24 +32,6 @@ impl Problem {
         }
     }
 
-    /// The host that `recover` has to ask before it can do anything about this problem.
-    pub(super) fn host_needed_by_recover<'a>(
-        &'a self,
-        on: &'a DomuOnHost<'_>,
-    ) -> Option<&'a HostName> {
-        match self {
-            Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
-            Problem::MayRunTwice(peer) | Problem::ProbablyRunningTwice(peer) => peer.host.as_ref(),
-            Problem::StandAlone => match on.table_hosts {
-                Some([standby]) if on.disks.iter().all(|disk| disk.links.len() == 1) => {
-                    Some(standby)
-                }
-                _ => on.links().find(|link| link.is_standalone())?.host(),
-            },
-            _ => None,
-        }
-    }
-
     /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` asks
     /// whether that disk lies between two replicas that are disconnected from each other, and keeps
     /// the answer in `DomuProblem::would_bridge_a_split`.
@@ -79,10 +61,7 @@ impl DomuProblem {
 
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
-        let recover = match &self.awaited_host {
-            Some(host) => Advice::recover(domu).when(msg!("{} is reachable again", host)),
-            None => Advice::recover(domu),
-        };
+        let recover = self.how_to_recover.clone();
         let see_where = OwnCommand::Where(domu).as_see();
         match &self.problem {
             // Where the domU is.
@@ -95,14 +74,14 @@ impl DomuProblem {
             Problem::SeenTwiceWhileMigrating(_) => vec![see_where],
             Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
                 let mut advice = self.pause_if_twice(peer);
-                advice.push(recover);
+                advice.extend(recover);
                 advice
             }
             Problem::TwoHomes(..) => vec![Advice::Do(msg!(
                 "Delete its line on the one that is not its home."
             ))],
             Problem::Namesake(_) => vec![Namesake::advice()],
-            Problem::SecondDomain(_) => vec![recover],
+            Problem::SecondDomain(_) => recover,
             Problem::RehomedWhileAway(former_home) => self.advice_for_new_home(former_home),
             Problem::NotFound => vec![OwnCommand::Check.as_see()],
             Problem::NotRunningHere => vec![see_where],
@@ -117,6 +96,7 @@ impl DomuProblem {
                 attach,
             } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
+            Problem::StartedElsewhere if self.has_failed_disk => vec![],
             Problem::StartedElsewhere if self.is_in_maintenance => {
                 vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
             }
@@ -144,13 +124,13 @@ impl DomuProblem {
                 waits_for: Some(host),
                 ..
             }
-            | Problem::PeerNotNotified(host) => vec![recover.once_host_is_up(host)],
+            | Problem::PeerNotNotified(host) => vec![Advice::recover(domu).once_host_is_up(host)],
             Problem::Interrupted(..)
             | Problem::CleanupPending { .. }
             | Problem::RunsHereButRecordedOn(_)
             | Problem::ReturnedHomeUnrecorded { .. }
             | Problem::OutdatedEntry(_)
-            | Problem::VisitorGone(_) => vec![recover],
+            | Problem::VisitorGone(_) => recover,
 
             // Its domain, and the process that works on it.
             Problem::Crashed(id) => vec![Advice::If(
@@ -175,7 +155,7 @@ impl DomuProblem {
             Problem::LeftoverDomain(_)
             | Problem::PausedAndMayRunElsewhere
             | Problem::LeftoverCpuCap
-            | Problem::MigrateProcessKilled => vec![recover],
+            | Problem::MigrateProcessKilled => recover,
 
             // Its network.
             Problem::NoUplink { lost, .. } => vec![lost.advice()],
@@ -210,7 +190,7 @@ impl DomuProblem {
             Problem::DiskMissing(note) => note.advice.clone(),
 
             // Its disks: their connections.
-            Problem::StandAlone | Problem::StandAloneAfterMigration => vec![recover],
+            Problem::StandAlone | Problem::StandAloneAfterMigration => recover,
             Problem::TiebreakerStandAlone(_, connect_command) => {
                 vec![Advice::Fix(connect_command.clone())]
             }
@@ -378,7 +358,7 @@ impl DomuProblem {
     fn advice_for_extra_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
         let demote = format!("drbdadm secondary {name}");
         match fix {
-            PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).as_fix()],
+            PrimaryFix::Recover => self.how_to_recover.clone(),
             PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
             PrimaryFix::Inspect(peer) => {
                 let mut advice = self.pause_if_twice(peer);

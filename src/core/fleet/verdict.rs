@@ -12,6 +12,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::lock_holder::LockHolderState;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Whether a guest does its work, and if not, whether that is in order.
@@ -29,6 +30,14 @@ pub(crate) enum Verdict {
     Unwanted,
     /// It should run, and nothing shows that it does. This is critical.
     Down,
+}
+
+/// The guests of a silent host, as a host that can ask it has judged them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WitnessedGuests {
+    pub running: Vec<DomuName>,
+    /// Those that are down although that host is Primary for them, such as a paused one.
+    pub down: Vec<DomuName>,
 }
 
 impl Domu<'_> {
@@ -88,8 +97,17 @@ impl Domu<'_> {
     }
 
     fn is_shown_running_by_witness(&self) -> bool {
-        self.fleet
-            .is_some_and(|fleet| fleet.running_behind_witnesses.contains(&self.name))
+        let mut seen = self.fleet.into_iter().flat_map(|it| &it.behind_witnesses);
+        seen.any(|(_, guests)| guests.running.contains(&self.name))
+    }
+
+    /// Whether a witness has seen it down on the host that DRBD shows as Primary.
+    pub(super) fn is_shown_down_by_witness(&self) -> bool {
+        let mut seen = self.fleet.into_iter().flat_map(|it| &it.behind_witnesses);
+        seen.any(|(host, guests)| {
+            guests.down.contains(&self.name)
+                && self.location.host().is_some_and(|it| it.same_host(host))
+        })
     }
 
     /// Whether only hosts that were not asked can tell, as on a shared resource. A lost connection

@@ -36,9 +36,9 @@ use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::xendomains::XendomainsSnapshot;
 use crate::core::last_primary::LastPrimaries;
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::network::Bridges;
-use crate::core::notes::{StopMark, Takeover};
+use crate::core::notes::{AbandonedData, StopMark, Takeover};
 use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{Moment, StateEntry};
@@ -449,9 +449,24 @@ impl HostProblem {
         HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
     }
 
-    /// The problem of a host that has this record about itself.
-    pub(crate) fn of_old_copy(record: &FormerReplica) -> HostProblem {
+    /// The problem of a host that has this record about itself. `abandoned` is what its failovers
+    /// have left behind on other hosts.
+    pub(crate) fn of_old_copy(record: &FormerReplica, abandoned: &[AbandonedData]) -> HostProblem {
         let mut note = record.note();
+        if abandoned
+            .iter()
+            .any(|it| it.resource == record.resource && has_host(&record.now_on, &it.host))
+        {
+            note.what = msg!(
+                "{}; a failover has written to it, and the others lack those writes",
+                note.what
+            );
+            let consent = msg!("what only {} has may be lost", record.host);
+            note.advice = vec![Advice::If(
+                consent,
+                format!("{} --accept-old-data", record.cleanup()),
+            )];
+        }
         HostProblem::new(note.what, note.advice.pop())
     }
 

@@ -88,11 +88,15 @@ impl Inventory {
         gone
     }
 
-    /// The old copies on other hosts that have been up since the move.
-    pub(crate) fn old_copy_problems(&self) -> Vec<HostProblem> {
+    /// The old copies on other hosts that have been up since the move, if they `count`.
+    pub(crate) fn old_copy_problems(
+        &self,
+        count: impl Fn(&FormerReplica) -> bool,
+    ) -> Vec<HostProblem> {
         let mut problems = Vec::new();
         for record in &self.former_replicas {
             if record.is_told
+                && count(record)
                 && !record.is_retired
                 && !self.has_unfinished_job(&record.resource)
                 && let Some(news) = self.news_of(record)

@@ -164,6 +164,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         ahead_of_absent_hosts: vec![],
         wire_abilities: None,
         notes: Some(Default::default()),
+        uncompared_disks: Vec::new(),
         was_shut_down: false,
         listed_homes: vec![],
         old_data: Vec::new(),

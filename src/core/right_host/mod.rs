@@ -24,7 +24,7 @@ pub(crate) use through_home::WayThroughHome;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::placement::Keeper;
@@ -130,6 +130,15 @@ impl TypedCommand {
             // The start would fail at a home that has no config. The advice is to put one there.
             CommandIntent::Start if !home.has_config && domu.current_host().is_none() => {
                 Some(home.how_to_start(&domu.name))
+            }
+            // The home is no nearer to a domU that may be on a silent host.
+            CommandIntent::NeedsRunningDomain
+                if matches!(
+                    domu.location,
+                    Location::Unknown(_) | Location::ByStateFile(_)
+                ) =>
+            {
+                Some(OwnCommand::StatusOfFleet.as_see())
             }
             _ => None,
         }

@@ -210,6 +210,9 @@ pub struct DomuSnapshot {
     /// Data that `notes` records as abandoned, and that a disk here holds again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<AbandonedData>,
+    /// For a domU that is down: the resources on which a peer's failed disk may have newer data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncompared_disks: Vec<ResourceName>,
     /// The domU has run here, at its home, since the host booted, and has ended without a
     /// migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -33,7 +33,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
-use crate::host::store::{domu_notes, remembered_fleet};
+use crate::host::store::domu_notes;
 use crate::system::System;
 use std::slice;
 
@@ -167,14 +167,18 @@ pub(crate) fn ask_with_optional_hosts(
     optional_hosts: &[HostName],
 ) -> Fleet {
     // A member without disks has no peers, and may yet have to do the cluster's failover.
-    let optional_hosts = &[optional_hosts, &cluster_status::members(system)].concat();
+    let members = cluster_status::members(system);
+    // In the middle of a move, only the job may still name the hosts of a guest.
+    let sites = here.unfinished_disks.iter().flat_map(|job| &job.sites);
+    let in_jobs = Vec::from_iter(sites.map(|site| site.host.clone()));
+    let optional_hosts = &[optional_hosts, &members, &in_jobs].concat();
     let mut needed = here.peers.clone();
     for host in hosts_that_may_have_domus(&here).iter().chain(also) {
         add_host(&mut needed, host);
     }
     let mut asked_first = needed.clone();
     // The remembered hosts may lie behind one that is dead, and cannot name them.
-    let remembered_hosts = remembered_fleet::read(system).other_hosts(&here.host);
+    let remembered_hosts = memory::other_hosts(system, &here);
     for host in optional_hosts.iter().chain(&remembered_hosts) {
         add_host(&mut asked_first, host);
     }
@@ -243,7 +247,7 @@ fn drop_old_copies_of_others(fleet: &mut Fleet) {
             former.drop_old_copies(&records);
             former
                 .problems
-                .extend(records.iter().map(HostProblem::of_old_copy));
+                .extend(records.iter().map(|it| HostProblem::of_old_copy(it, &[])));
         }
     }
 }

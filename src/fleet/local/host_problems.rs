@@ -9,7 +9,7 @@ use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::login_sessions;
 use crate::host::store::{disk_jobs, growing_disks};
-use crate::host::store::{domu_lists, settings};
+use crate::host::store::{domu_lists, domu_notes, settings};
 use crate::msg;
 use crate::system::System;
 
@@ -62,8 +62,13 @@ impl LocalStatus {
         problems.extend(growing_disks::problems(system));
         let here = &self.fleet.here;
         problems.extend(disk_jobs::problems(&here.unfinished_disks));
-        problems.extend(self.old_copies.iter().map(HostProblem::of_old_copy));
-        problems.extend(here.old_copy_problems());
+        for record in &self.old_copies {
+            let configs = self.host_state.all_configs(system).iter();
+            let on_it = configs.filter(|it| it.resources.contains(&record.resource));
+            let abandoned = on_it.flat_map(|it| domu_notes::abandoned_data(system, &it.domu));
+            problems.push(HostProblem::of_old_copy(record, &Vec::from_iter(abandoned)));
+        }
+        problems.extend(here.old_copy_problems(|_| true));
         problems.extend(here.split_disk_problems());
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {

@@ -196,8 +196,7 @@ fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult
         Err(error) => {
             let failure = Failure::new(Exit::Undecided, error.message());
             let failure = error.advice.into_iter().fold(failure, Failure::with_advice);
-            let when = msg!("{} is reachable again", peer);
-            return Err(failure.with_advice(Advice::recover(&domu).when(when)));
+            return Err(failure.with_advice(Advice::recover_once_reachable(&domu, peer)));
         }
     };
     let after = session.inspect_here()?;

@@ -129,7 +129,7 @@ pub(super) fn report_uninspected_peer(
     error: &PeerError,
 ) -> Exit {
     let (domu, us) = (&here.domu, &here.host);
-    let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
+    let again = Advice::recover_once_reachable(domu, peer);
     let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
     let text = msg!("{} is running on {}. {}", domu, us, error.message());
     print_problem(context, &text, &advice);

@@ -74,7 +74,7 @@ pub(super) fn exit_if_already_here(
             let recover = Advice::recover(domu).once_host_is_up(&entry.host);
             return Err(Failure::new(Exit::Refused, text).with_advice(recover));
         }
-        return Err(session::unfinished_migration_failure(entry));
+        return Err(session::unfinished_migration_failure(entry, Some(here)));
     }
     let entry_in_state = |state| entry.filter(|entry| entry.state == state);
     if here.domains.is_empty() {
@@ -124,7 +124,9 @@ pub(super) fn fail_without_key(
 /// reported before anything else.
 pub(super) fn nothing_to_fetch_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure {
     match &there.state_entry {
-        Some(entry) if entry.state.is_in_flight() => session::unfinished_migration_failure(entry),
+        Some(entry) if entry.state.is_in_flight() => {
+            session::unfinished_migration_failure(entry, None)
+        }
         _ => not_running_failure(here, there),
     }
 }

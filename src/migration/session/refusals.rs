@@ -32,10 +32,21 @@ pub(crate) fn locked_failure(domu: &DomuName, holder: &LockHolder) -> Failure {
     failure.with_advice(Advice::If(msg!("it hangs"), fuser))
 }
 
-/// The refusal for a domU whose last migration is unfinished.
-pub(crate) fn unfinished_migration_failure(entry: &StateEntry) -> Failure {
+/// The refusal for a domU whose last migration is unfinished. `here` is this host's snapshot, unless
+/// the other host of the migration is known to answer.
+pub(crate) fn unfinished_migration_failure(
+    entry: &StateEntry,
+    here: Option<&DomuSnapshot>,
+) -> Failure {
     let text = msg!("{}: {}.", entry.domu, describe_unfinished(entry));
-    Failure::new(Exit::Refused, text).with_advice(Advice::recover(&entry.domu))
+    let mut failure = Failure::new(Exit::Refused, text);
+    let Some(here) = here else {
+        return failure.with_advice(Advice::recover(&entry.domu));
+    };
+    for advice in here.how_to_recover() {
+        failure = failure.with_advice(advice.as_seen_from(&here.host));
+    }
+    failure
 }
 
 /// The failure of a command while this host receives the domU.

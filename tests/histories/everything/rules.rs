@@ -2,11 +2,11 @@
 
 use super::services;
 use super::world::{Ended, Host, World};
-use crate::failure::{Failure, Rule};
+use crate::failure::Rule;
 use sim::Ran;
 use sim::judge::advice::{self, Advice};
 use sim::judge::conditions::Answer;
-use sim::judge::{self, alarms, copies, truth};
+use sim::judge::{alarms, copies, truth};
 
 const STATUS: &str = "xen-migrate status --fleet --exit-code";
 
@@ -51,12 +51,7 @@ pub fn judge_advice(world: &mut World, ran: &Ran) {
         return;
     };
     world.count("judged: advice");
-    match advice::judge(&world.hosts.lab, ran, &advice) {
-        Err(breach) if breach.rule == judge::Rule::Detour => {
-            world.count(&format!("a detour: {}", Failure::from(breach).kind()));
-        }
-        verdict => world.note(verdict),
-    }
+    world.note(advice::judge(&world.hosts.lab, ran, &advice));
 }
 
 /// `status --fleet` is OK. So a host dies, and all guests that worked must work again.

@@ -26,7 +26,6 @@ mod stop_marks;
 pub(crate) use domains::running_twice_warning;
 
 use super::disk_in_use::{blocked_io_problem, replication_problems};
-use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
@@ -218,10 +217,8 @@ impl<'a> Domu<'a> {
         let would_bridge_a_split = problem
             .resource_to_attach()
             .is_some_and(|name| self.has_failed_disk_between_sides(name));
-        let needed = problem.host_needed_by_recover(on);
-        let awaited = needed.filter(|host| self.answer_status(host) == AnswerStatus::Unanswered);
         DomuProblem {
-            awaited_host: awaited.cloned(),
+            how_to_recover: self.how_to_recover(on, &problem),
             connect_refusal,
             would_bridge_a_split,
             domu: self.name.clone(),
@@ -229,6 +226,7 @@ impl<'a> Domu<'a> {
             toolstack: on.toolstack,
             how_to_start: on.how_to_start(&self.name),
             is_in_maintenance: on.is_in_maintenance,
+            has_failed_disk: on.exclusive_disks().any(DiskOnHost::has_failed),
             problem,
         }
     }

@@ -5,6 +5,7 @@
 //! `web--incoming`. A wrong Primary is then left to `recover`.
 
 use crate::core::fleet::diagnosis::other_domu_using_disks;
+use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{PeerName, PrimaryFix, Problem};
@@ -44,13 +45,26 @@ impl<'a> Domu<'a> {
     ) -> Option<Problem> {
         let name = disk.name().clone();
         if disk.replica.peer_is_primary() && on.is_in_migration() {
-            return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
+            let problem = Problem::DualPrimary(name, PrimaryFix::Recover);
+            return (!self.may_source_be_finishing(on, disk)).then_some(problem);
         }
         // The other Primary is reported here only if it is an unseen host. One that has answered
         // gets a problem of its own: a second domain, or a Primary without a domU.
         let link = self.link_to_unseen_primary_of(disk)?;
         let fix = PrimaryFix::Inspect(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))
+    }
+
+    /// Whether the domU has arrived, and the other Primary is its source, which was not asked. Each
+    /// migration with `phy:` disks ends so. If it lasts, the source raises the alarm.
+    fn may_source_be_finishing(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> bool {
+        let Some(entry) = on.state_entry.filter(|it| it.state.is_incoming()) else {
+            return false;
+        };
+        let mut primaries = disk.links.iter().filter(|link| link.is_primary());
+        on.running_domain().is_some()
+            && self.answer_status(&entry.host) == AnswerStatus::NotAsked
+            && primaries.all(|link| link.may_lead_to(&entry.host))
     }
 
     /// The problem of a disk that is Primary on a host where the domU has no domain.

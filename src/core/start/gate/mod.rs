@@ -121,7 +121,11 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
         Ok(_) => true,
         Err(decision) => decision.yields_to_stop_mark(),
     };
-    if may_report_stop && let Some(stopped) = elsewhere::stopped_on_purpose(facts) {
+    let obstacle = match &local_result {
+        Err(Decision::Wait(why)) if facts.lock_holder.is_none() => Some(why),
+        _ => facts.why_host_takes_no_domus.as_ref(),
+    };
+    if may_report_stop && let Some(stopped) = elsewhere::stopped_on_purpose(facts, obstacle) {
         return Err(stopped);
     }
     let permit = local_result?;

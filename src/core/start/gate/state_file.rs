@@ -10,6 +10,7 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
 use crate::core::names::{HostName, join};
 use crate::core::start::claim::{self, Proof};
+use crate::core::start::replicas::advice_to_recover_without;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::own_resources_of;
@@ -39,7 +40,7 @@ pub(super) fn check_state_entry(
     if entry.state.is_in_flight() {
         return Err(Decision::Wait(match &facts.lock_holder {
             Some(holder) => msg!("locked by {}", holder).into(),
-            None => interrupted_migration_note(entry),
+            None => interrupted_migration_note(facts, entry, exclusive),
         }));
     }
     if matches!(entry.state, MigrationState::Away | MigrationState::Passed) {
@@ -95,11 +96,25 @@ fn has_ended_elsewhere(
 
 /// The reason to wait during an interrupted migration. The daemon recovers that by itself, so the
 /// advice is for an admin who does not want to wait.
-fn interrupted_migration_note(entry: &StateEntry) -> Note {
+fn interrupted_migration_note(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    exclusive: &ExclusiveReplicas<'_>,
+) -> Note {
     let what = match entry.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
         _ => msg!("interrupted migration from {}", entry.host),
     };
+    let is_lost = |link: &DrbdLink<'_>| link.leads_to(&entry.host) && !link.is_connected();
+    if let Some((name, Some(replica))) = exclusive.first()
+        && let Some(configured) = facts.resource_config(name)
+        && links(replica, Some(configured)).iter().any(is_lost)
+    {
+        return Note::new(
+            what,
+            advice_to_recover_without(facts, configured, entry.host.as_str()),
+        );
+    }
     Note::new(what, [Advice::recover(&entry.domu)])
 }
 

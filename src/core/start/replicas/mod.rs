@@ -13,7 +13,7 @@ mod data;
 mod peers;
 
 pub(super) use data::{check_usable, objection_to_data};
-pub(super) use peers::objection_to_peer;
+pub(super) use peers::{advice_to_recover_without, objection_to_peer};
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::{DrbdLink, links};

@@ -95,7 +95,7 @@ pub(in crate::core::start) fn objection_to_peer(
     let link = DrbdLink::of(peer, Some(configured));
     let (domu, name, host) = (facts.domu, &configured.resource, link.display_name());
     match &peer.connection {
-        Connection::StandAlone => objection_to_standalone(facts, configured),
+        Connection::StandAlone => objection_to_standalone(facts, configured, &link),
         Connection::Connected => {
             Note::new(msg!("DRBD {} is {} on {}", name, peer.role, host), None)
         }
@@ -153,20 +153,38 @@ fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host
 }
 
 /// The objection to a peer to which DRBD does not try to connect.
-fn objection_to_standalone(facts: &StartFacts<'_>, configured: &ResourceConfig) -> Note {
+fn objection_to_standalone(
+    facts: &StartFacts<'_>,
+    configured: &ResourceConfig,
+    link: &DrbdLink<'_>,
+) -> Note {
     let (domu, name) = (facts.domu, &configured.resource);
     // The usual advice is `recover`, for a split brain. But if drbd.conf allows two Primaries,
     // there is another possible cause: a claim switches that option off for a while, and two ends
     // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the
     // option and connects. If it is a split brain after all, DRBD reports that then.
     let may_adjust = connect::may_adjust(configured, facts.replica(name)).is_ok();
-    let command = if configured.options.two_primaries && may_adjust {
-        format!("drbdadm adjust {name}")
+    let advice = if configured.options.two_primaries && may_adjust {
+        vec![Advice::Fix(format!("drbdadm adjust {name}"))]
+    } else if absent::answer_of(facts, link).is_some() {
+        vec![Advice::recover(domu)]
     } else {
-        OwnCommand::Recover(domu).to_string()
+        advice_to_recover_without(facts, configured, &link.display_name())
     };
     let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
-    Note::new(what, Some(Advice::Fix(command)))
+    Note::new(what, advice)
+}
+
+/// For a domU that needs `recover` with a host that DRBD has lost, and that may be dead.
+pub(in crate::core::start) fn advice_to_recover_without(
+    facts: &StartFacts<'_>,
+    configured: &ResourceConfig,
+    host: &str,
+) -> Vec<Advice> {
+    vec![
+        Advice::recover(facts.domu).when(msg!("{} is reachable", host)),
+        advice_to_fail_over(facts, configured, host),
+    ]
 }
 
 /// The objection when a disconnected peer answers over ssh. It does not advise a failover at once,

@@ -115,6 +115,7 @@ impl HostState {
             dead_hosts: Vec::new(),
             ahead_of_absent_hosts: Vec::new(),
             old_data: Vec::new(),
+            uncompared_disks: Vec::new(),
             was_shut_down: false,
             crash: None,
             is_rebooting: false,

@@ -27,6 +27,7 @@ use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, generations};
+use crate::host::outlived_disks::uncompared_disks;
 use crate::host::store::autostart_files;
 use crate::system::{Call, System};
 use crate::xen;
@@ -203,6 +204,9 @@ impl HostState {
         // A command that holds the domU's lock may be changing its disks.
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
             snapshot.old_data = generations::old_data_of_domu(system, snapshot);
+        }
+        if snapshot.seems_stopped_everywhere() {
+            snapshot.uncompared_disks = uncompared_disks(system, &self.drbd, snapshot);
         }
         // A guest that reboots has no running domain for a moment, and must not count as stopped.
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl

@@ -130,8 +130,12 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     if !lab.with(|fleet| truth::is_calm(fleet) && advice.answer(fleet).can_be_true()) {
         return Ok(());
     }
-    // A `Fix` cannot foresee a loss that DRBD has yet to notice.
-    if advice.condition.is_none() && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
+    // A `Fix`, or the advice for a wish, cannot foresee a loss that DRBD has yet to notice.
+    let states_a_fact = advice
+        .condition
+        .as_ref()
+        .is_some_and(|it| !it.contains("should run"));
+    if !states_a_fact && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
         return Ok(());
     }
     let must_wait = |fleet: &Fleet| truth::has_unnoticed_loss(fleet) || truth::has_resync(fleet);

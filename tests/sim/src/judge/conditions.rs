@@ -168,7 +168,7 @@ pub fn of_hosts(fleet: &Fleet, pattern: &str, here: &str, named: &[&str]) -> Opt
         | "HOST is dead and its last writes may be lost" => {
             named.iter().all(|name| !truth::is_on(fleet, name))
         }
-        "HOST is reachable again" | "HOST is up again" => {
+        "HOST is reachable" | "HOST is reachable again" | "HOST is up again" => {
             named.iter().all(|name| fleet.ssh_path(here, name))
         }
         _ => return None,

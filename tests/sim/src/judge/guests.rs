@@ -13,7 +13,8 @@ pub struct Guest {
     pub wish: Wish,
     /// The hosts that have had no chance to learn that it is new, or runs again after a `stop`.
     pub unaware: BTreeSet<String>,
-    /// The hosts that no list has told of that, although they may have seen its disks in use.
+    /// The hosts that no list has told of that, although they may have seen its disks in use. To
+    /// them its end looks like a `stop`, unless they have seen its host die.
     pub untold: BTreeSet<String>,
     /// The operator has accepted old data, and it has not run on that yet.
     pub may_start_on_old_data: bool,
@@ -63,7 +64,15 @@ impl Fleet {
             let has_seen = has_looked && resources.all(truth::is_replicated);
             let Some(place) = truth::runs_on(self, &name) else {
                 let has_seen_it_idle = has_seen && !truth::has_unnoticed_loss(self);
+                let holders = truth::holders(self, &name);
+                let has_seen_the_loss = has_looked
+                    && holders.contains(ran.host.as_str())
+                    && holders.iter().any(|host| !truth::is_on(self, host))
+                    && !truth::has_unnoticed_loss(self);
                 let guest = self.guests.get_mut(&name).expect("listed");
+                if has_seen_the_loss && !guest.unaware.contains(&ran.host) {
+                    guest.untold.remove(&ran.host);
+                }
                 if has_seen_it_idle && guest.untold.contains(&ran.host) {
                     guest.unaware.insert(ran.host.clone());
                 }

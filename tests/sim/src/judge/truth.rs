@@ -150,6 +150,9 @@ pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
             }
         }
     }
+    if has_unasked_primary(fleet, guest, &asked) {
+        return false;
+    }
     asked.retain(|host| !fleet.guests[guest].unaware.contains(*host));
     // To them, its idle disks show that nothing is meant to run there.
     if runs_on(fleet, guest).is_none() && resources_of(fleet, guest).into_iter().all(is_replicated)
@@ -161,6 +164,19 @@ pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
         hosts.any(|it| asked.contains(&it) && !resource.on[it].client && !resource.on[it].blank)
     };
     resources_of(fleet, guest).iter().any(has_data)
+}
+
+/// DRBD shows the guest's disk in use on a host that none of these can ask, as if it ran there.
+fn has_unasked_primary(fleet: &Fleet, guest: &str, hosts: &[&str]) -> bool {
+    let resources = resources_of(fleet, guest).into_iter();
+    let own = resources.filter(|it| !it.is_shared());
+    own.flat_map(|it| &it.on).any(|(primary, replica)| {
+        replica.role == Role::Primary
+            && replica
+                .connected()
+                .any(|(peer, _)| hosts.contains(&peer.as_str()))
+            && hosts.iter().all(|host| !can_ask(fleet, host, primary))
+    })
 }
 
 fn replicas(fleet: &Fleet) -> impl Iterator<Item = &Replica> {

@@ -269,7 +269,8 @@ impl Checks<'_> {
     /// that is to stay off must not get.
     fn check_not_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let domu = &source.domu;
-        if source.is_kept_off() || target.is_kept_off() {
+        // A domU that does not run has an objection of its own.
+        if source.running_domain().is_some() && (source.is_kept_off() || target.is_kept_off()) {
             let what = msg!("{} is marked as stopped", domu);
             let start = OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu));
             self.add_objection(Check::Domu, what, start.on(&source.host));
