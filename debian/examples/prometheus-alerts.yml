@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "{{ $labels.domu }} has a critical problem, as {{ $labels.instance }} sees it"
           fix: xen-migrate status --fleet
+      - alert: XenDomuMissing
+        expr: xen_drbd_domu_missing unless on (job, domu) xen_drbd_domu
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No host reports {{ $labels.domu }}, and its standby {{ $labels.instance }} does not see it running"
+          fix: xen-migrate status --fleet
       - alert: XenDomuNotStarted
         expr: xen_drbd_waiting_seconds > 900
         labels: {severity: critical}

@@ -10,7 +10,7 @@
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::exit::CommandResult;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal};
+use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal, Verdict};
 use crate::core::names::{DomuName, join};
 use crate::core::status_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
@@ -20,6 +20,7 @@ use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
 use crate::system::{LockHolder, LockHolderState, To};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
@@ -34,6 +35,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
             .and_then(|us| status_file::read(system, &us).ok()),
         latest_migration: last_migration::read(system),
         domus: status.as_ref().map(domus),
+        missing_domus: status.as_ref().map(missing_domus).unwrap_or_default(),
         rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
         is_cluster_ready: status
             .as_ref()
@@ -59,6 +61,22 @@ fn local_status(context: Context<'_>) -> Option<LocalStatus> {
 /// The labels of each domU that `xen-migrate status` lists.
 fn domus(status: &LocalStatus) -> Vec<DomuLabels> {
     status.domus().iter().map(DomuLabels::of).collect()
+}
+
+/// The guests of other hosts that are down, for all that this standby sees. A dead host has no
+/// metrics that could tell of them. An unknown guest goes by the name of its disk.
+fn missing_domus(status: &LocalStatus) -> BTreeSet<String> {
+    let disks = status.fleet.unclaimed_disks().into_iter();
+    let mut names: BTreeSet<String> = disks.map(ToString::to_string).collect();
+    for domu in status.fleet.domus() {
+        if domu.verdict() == Verdict::Down {
+            names.insert(domu.name.to_string());
+        }
+    }
+    for own in status.domus() {
+        names.remove(own.name.as_str());
+    }
+    names
 }
 
 /// What this host would start if one of its peers died.
@@ -104,6 +122,7 @@ struct MetricsInput {
     latest_migration: Option<LastMigration>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
+    missing_domus: BTreeSet<String>,
     rehearsal: Rehearsal,
     /// `None` without a cluster.
     is_cluster_ready: Option<bool>,
@@ -172,6 +191,11 @@ impl MetricsInput {
                     u8::from(domu.is_critical),
                 )
             }),
+        );
+        output.metric(
+            "xen_drbd_domu_missing",
+            "Another host's domU that should run, and that DRBD here does not show running; always 1.",
+            self.missing_domus.iter().map(|domu| (labels(&[("domu", domu)]), 1)),
         );
         output.metric(
             "xen_drbd_failover_ready",
@@ -384,6 +408,7 @@ mod tests {
             }),
             latest_migration: Some(latest_migration),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
+            missing_domus: BTreeSet::new(),
             rehearsal: Rehearsal {
                 domus_with_host: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
                 ..Rehearsal::default()
@@ -481,6 +506,7 @@ mod tests {
                 state_file: None,
                 latest_migration: None,
                 domus: None,
+                missing_domus: BTreeSet::new(),
                 rehearsal: Rehearsal::default(),
                 is_cluster_ready: None,
                 now: Moment(0),

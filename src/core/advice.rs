@@ -38,6 +38,14 @@ impl Advice {
         OwnCommand::failover(domu).as_fix_if(msg!("{} is dead", host))
     }
 
+    /// For a domU whose name a silent host has given to a guest on other disks.
+    pub(crate) fn failover_despite_namesake(host: &HostName, domu: &DomuName) -> Advice {
+        OwnCommand::failover(domu).as_fix_if(msg!(
+            "{} is dead and its domU of this name may be lost",
+            host
+        ))
+    }
+
     /// `absent` are all hosts of the domU that are missing. A failover implies one dead host, so
     /// several have to be named.
     pub(crate) fn failover_without(

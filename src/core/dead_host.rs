@@ -48,6 +48,11 @@ pub struct DeadHost {
 pub struct BitmapUuids(pub(super) Vec<u64>);
 
 impl BitmapUuids {
+    /// What a peer would have of these volumes if it were lost now.
+    pub(crate) fn of_current(volumes: &[VolumeUuids]) -> BitmapUuids {
+        BitmapUuids(volumes.iter().map(|it| it.current & !ROLE_BIT).collect())
+    }
+
     /// Whether any of these volumes has the absent peer's last generation as its current one.
     /// Such a volume is back at the data that the peer was left with.
     pub(crate) fn is_current_in(&self, volumes: &[VolumeUuids]) -> bool {

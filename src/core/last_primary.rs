@@ -25,22 +25,27 @@ pub struct LastPrimary {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     earlier_stops: StopSerials,
     #[serde(default)]
-    pub contact: Contact,
+    contact: Contact,
 }
 
 /// What has become of a last Primary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Contact {
+enum Contact {
     #[default]
     Connected,
     Lost,
-    /// It was lost, and is now Secondary. Its guest has died with it, so the record stays until
-    /// that host can tell whether the guest should run.
+    /// It was lost, and has been Secondary since. Its guest may have died with it, so the record
+    /// stays for the alarm, until that host can tell whether the guest should run.
     Back,
 }
 
 impl LastPrimary {
+    /// Whether DRBD has shown that host as Secondary since. Only an alarm may rest on such a record.
+    pub(crate) fn has_let_go(&self) -> bool {
+        self.contact == Contact::Back
+    }
+
     /// Whether the resource was in use after this `stop`. The guest may have been slow to shut down,
     /// but a stop and a start between two looks show the same.
     pub(crate) fn is_later_than(&self, domu: &DomuName, stop: &StopMark) -> bool {
@@ -112,7 +117,7 @@ fn record_of(
     }
     let contact = match (has_let_go, before.contact) {
         (true, Contact::Connected) => return None,
-        (true, _) => Contact::Back,
+        (true, _) | (_, Contact::Back) => Contact::Back,
         (false, _) => Contact::Lost,
     };
     Some(LastPrimary {

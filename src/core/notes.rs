@@ -32,6 +32,21 @@ pub struct DomuNotes {
     /// What failovers have left behind: at most one note for each resource and dead host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<AbandonedData>,
+    /// What this host had when it last waited for its peer: at most one note for each resource.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forks: Vec<DataFork>,
+}
+
+/// A data generation that a host has begun without its peer.
+///
+/// A peer that fails over knows only the generation that the two had in common. If the dead host
+/// returns first and has the quorum, DRBD overwrites that peer with a generation that no
+/// [`AbandonedData`] names. This note links the two.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataFork {
+    /// What a failover on the peer would have noted.
+    pub common: AbandonedData,
+    pub current: BitmapUuids,
 }
 
 /// The data generation that a host had of a disk when it was declared dead.
@@ -56,11 +71,29 @@ impl AbandonedData {
     }
 }
 
+impl DataFork {
+    /// The generation of the fork, if one of the `noted` failovers has left it behind.
+    pub(crate) fn abandoned_by(&self, noted: &[AbandonedData]) -> Option<AbandonedData> {
+        let common = &self.common;
+        let note = noted.iter().find(|it| {
+            it.resource == common.resource
+                && it.host.same_host(&common.host)
+                && it.uuids == common.uuids
+        })?;
+        Some(AbandonedData {
+            uuids: self.current.clone(),
+            ..note.clone()
+        })
+    }
+}
+
 impl DomuNotes {
     /// Replaces what was noted of that disk on that host.
     pub(crate) fn add_abandoned_data(&mut self, data: AbandonedData) {
         self.abandoned
             .retain(|known| known.resource != data.resource || !known.host.same_host(&data.host));
+        // After a failover here, the fork is data that the operator has chosen.
+        self.forks.retain(|it| it.common.resource != data.resource);
         self.abandoned.push(data);
     }
 }

@@ -7,7 +7,7 @@
 //! Whoever sees a host differ from its record raises the record's *serial*, and the higher serial
 //! wins. So no clock matters, and a host that has lost its files overtakes its old record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +37,7 @@ struct RememberedHost {
     /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<String>,
-    /// For those of `domus` whose last mark there is a `start`, its serial. They drop this too.
+    /// For its domUs whose last mark there is a `start`, that serial. They drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
     /// The domUs that it has run while a host without their disks had a guest of the same name. Only
@@ -134,7 +134,7 @@ impl RememberedFleet {
     pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
         let record = self.0.entry(host.clone()).or_default();
         let mut starts = BTreeMap::new();
-        for domu in &record.domus {
+        for domu in record.domus.iter().chain(&record.down) {
             if let Some(mark) = marks.get(domu).filter(|mark| !mark.off) {
                 starts.insert(domu.clone(), mark.serial);
             }
@@ -220,7 +220,7 @@ impl RememberedFleet {
         stop: &StopMark,
     ) -> bool {
         self.records_of(host).any(|record| {
-            record.domus.contains(domu)
+            record.wants(domu)
                 && record
                     .starts
                     .get(domu)
@@ -334,6 +334,14 @@ impl RememberedFleet {
             }
         }
         domus
+    }
+
+    /// The domUs that any host has or wants.
+    pub(crate) fn all_domus(&self) -> BTreeSet<&DomuName> {
+        let records = self.0.values();
+        records
+            .flat_map(|it| it.domus.iter().chain(&it.down))
+            .collect()
     }
 
     fn records_of<'a>(&'a self, host: &'a HostName) -> impl Iterator<Item = &'a RememberedHost> {

@@ -314,6 +314,7 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
         ..DataOfDisks::default()
     };
+    data.last_primaries.retain(|_, last| !last.has_let_go());
     for (domu, _) in host.domus.iter().flatten() {
         data.abandoned
             .extend(domu_notes::abandoned_data(system, domu));

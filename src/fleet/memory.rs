@@ -104,7 +104,7 @@ pub(crate) fn remember_answers(
     us: &HostName,
     inventories: &[&Inventory],
 ) -> RememberedFleet {
-    for inventory in inventories {
+    for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
         roles::note_news_from(system, &inventory.host);
     }
     remembered_fleet::update(system, us, |remembered| {

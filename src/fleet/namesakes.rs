@@ -76,6 +76,27 @@ pub(crate) fn host_that_took_the_name(
     host.cloned()
 }
 
+/// Such a host, if it cannot say whether that guest runs. Otherwise the operator may choose.
+pub(crate) fn silent_host_with_the_name(
+    system: &dyn System,
+    host_state: &HostState,
+    peers: &mut Peers,
+    domu: &DomuName,
+    resources: Vec<ResourceName>,
+) -> Option<HostName> {
+    let remembered = remembered_fleet::read(system);
+    let host = host_that_took_the_name(system, host_state, &remembered, peers, domu, resources)?;
+    if matches!(peers.state(&host), PeerState::NotAsked) {
+        peers.inventories(
+            system,
+            std::slice::from_ref(&host),
+            &[InventoryScope::default()],
+            &[],
+        );
+    }
+    (!matches!(peers.state(&host), PeerState::Answered)).then_some(host)
+}
+
 /// `None` if drbd.conf does not tell which hosts have its disks.
 fn own_guest<'a>(
     system: &dyn System,

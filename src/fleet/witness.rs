@@ -46,8 +46,8 @@ pub(crate) fn guests_running_on(
     let mut seen = WitnessedGuests::default();
     for (_, answer) in Peers::new(system, &us).inventories(system, &hosts, &all_domus, &[]) {
         let inventory = answer.map_err(|error| error.message())?;
-        let remembered = memory::remember_answers(system, &us, &[&inventory]).domus_wanted_on(host);
-        for domu in Fleet::local(inventory).domus_named(&remembered) {
+        let remembered = memory::remember_answers(system, &us, &[&inventory]);
+        for domu in Fleet::local(inventory).domus_named(remembered.all_domus()) {
             if domu.runs_here() {
                 seen.running.push(domu.name);
             } else if domu.verdict() == Verdict::Down

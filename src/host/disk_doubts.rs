@@ -7,13 +7,16 @@
 //!   again. Only the note shows that the writes since the failover are missing.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
+use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
+use crate::core::notes::{AbandonedData, DataFork};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
+use crate::drbd::get_gi;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
@@ -83,9 +86,13 @@ pub(crate) fn old_data_doubt_of(
     if let Some(record) = old_copies::find(system, replica, file) {
         return Some(DiskDoubt::OldCopy(record));
     }
-    let noted_here = domu_notes::abandoned_data(system, domu);
-    let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());
-    let noted = unique(noted_here.iter().chain(noted_elsewhere).cloned());
+    let here = domu_notes::read(system, domu).unwrap_or_default();
+    let elsewhere = others.iter().filter_map(|there| there.notes.as_ref());
+    let all_notes = [&here].into_iter().chain(elsewhere);
+    let mut noted = unique(all_notes.clone().flat_map(|it| it.abandoned.clone()));
+    for fork in all_notes.flat_map(|it| &it.forks) {
+        noted.extend(fork.abandoned_by(&noted));
+    }
     let old = match generations::find_abandoned_data(system, replica, file, &noted) {
         Ok(old) => old,
         Err(why) => {
@@ -93,15 +100,52 @@ pub(crate) fn old_data_doubt_of(
             return Some(DiskDoubt::UnreadGeneration { why });
         }
     };
-    let is_noted_here = noted_here
+    let mut noted_here = here
+        .abandoned
         .iter()
-        .any(|note| note.resource == replica.resource);
+        .chain(here.forks.iter().map(|it| &it.common));
+    let is_noted_here = noted_here.any(|note| note.resource == replica.resource);
+    // Only the notes of both hosts together tell of a fork.
+    let has_all_notes = !may_fork_unnoticed(file)
+        || others.iter().any(|there| {
+            there
+                .any_replica(&replica.resource)
+                .is_some_and(|it| it.replica.is_up_to_date())
+        });
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
-    if is_noted_here && old.is_none() && have_caught_up {
+    if is_noted_here && old.is_none() && have_caught_up && has_all_notes {
         domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
     }
     old.cloned().map(DiskDoubt::OldData)
+}
+
+/// With a quorum, DRBD ends a split brain by itself. With a third disk, the UUIDs do not tell which
+/// host has begun a generation.
+fn may_fork_unnoticed(file: &ResourceConfig) -> bool {
+    file.quorum && !file.has_three_disks()
+}
+
+/// Notes each [`DataFork`] of a domU that waits here for its peer.
+pub(super) fn note_forks(system: &dyn System, host_state: &HostState, planned: &PlannedStart) {
+    let drbd = &host_state.drbd;
+    for name in own_resources_of(&planned.disks) {
+        if let Some(file) = drbd
+            .configured_resource(name)
+            .filter(|it| may_fork_unnoticed(it))
+            && let Some(peer) = drbd.absent_links(name).first().and_then(|link| link.peer)
+            && let Ok(volumes) = get_gi::uuids(system, file, peer)
+            && let Some(uuids) = BitmapUuids::if_ahead_of_peer(&volumes)
+        {
+            let common = AbandonedData {
+                resource: name.clone(),
+                host: host_state.host.clone(),
+                uuids,
+            };
+            let current = BitmapUuids::of_current(&volumes);
+            domu_notes::save_fork(system, &planned.domu, DataFork { common, current });
+        }
+    }
 }
 
 /// Saves a note on this host for each of the doubts that is about old data.

@@ -164,6 +164,10 @@ impl<'a> WantedStart<'a> {
             let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
             doubts.extend(peer.map(DiskDoubt::FenceMayStand));
         }
+        // After a failover here, the data is what the operator has chosen.
+        if is_down_here && self.cause.is_automatic() && dead_peers.is_empty() {
+            disk_doubts::note_forks(system, host_state, self.planned);
+        }
         // Of the doubts, this saves only those about old data.
         disk_doubts::save_old_data_notes(system, domu, &doubts);
 

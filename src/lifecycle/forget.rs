@@ -95,7 +95,9 @@ fn forget_everywhere(
     let recording = HistoryRecorder::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
     let of_peers = snapshots.iter().copied().skip(1);
-    for there in of_peers.filter(|snapshot| has_something_to_forget(snapshot)) {
+    for there in of_peers
+        .filter(|it| has_something_to_forget(it) || is_in_list_of_dead_host(fleet, it, args))
+    {
         if let Err(advice) = forget_on_peer(context, fleet, there, args) {
             context.err(msg!("  {}", advice.on(&there.host)));
             exit = Exit::PartlyFailed;
@@ -297,6 +299,15 @@ fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuNotes {
 /// A guest that no config names is known by the name of its disk.
 fn is_disk_of(here: &DomuSnapshot, resource: &ResourceName) -> bool {
     resource.as_str() == here.domu.as_str() || here.resources().any(|own| own == resource)
+}
+
+/// A dead host sends no further list that would take the domU out.
+fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuSnapshot, args: &ForgetArgs) -> bool {
+    let inventory = fleet.inventory_of(&there.host);
+    let mut lists = inventory.into_iter().flat_map(|it| &it.received_lists);
+    lists.any(|(sender, list)| {
+        has_host(&args.dead, sender) && list.current_record(&args.domu).is_some()
+    })
 }
 
 fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {

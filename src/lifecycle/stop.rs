@@ -238,11 +238,18 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
         if !state.is_executing() && !is_ending && !state.dying {
-            return Err(refused(
-                domu,
-                domain.domain.describe(),
-                advice_to_unpause_or_destroy(snapshot, domain),
-            ));
+            let advice = advice_to_unpause_or_destroy(snapshot, domain);
+            let mut failure = refused(domu, domain.domain.describe(), advice);
+            if state.shutdown.is_none() {
+                let commands = format!(
+                    "{} unpause {name}; {}",
+                    runner.toolstack,
+                    OwnCommand::Stop(name)
+                );
+                let stop = Advice::If(msg!("it should be off"), commands).on(host);
+                failure = failure.with_advice(stop.as_seen_from(domu.here().host));
+            }
+            return Err(failure);
         }
     }
     if host == domu.here().host {

@@ -47,6 +47,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "it should go home"
         | "its home is another host"
         | "its last writes may be lost"
+        | "the newer data cannot be rescued"
         | "the last writes may be lost"
         | "its console is of no more use"
         | "its memory need not be examined"

@@ -128,3 +128,18 @@ tests:
         exp_samples:
           - labels: '{alertname="XenDomuCritical",domu="web"}'
             value: 1
+  - name: the guest of a dead host is told, and one behind a cut link is not
+    interval: 1m
+    input_series:
+      - series: xen_drbd_domu_missing{domu="web",instance="dom0-beta"}
+        values: 1x20
+      - series: xen_drbd_domu_missing{domu="db",instance="dom0-beta"}
+        values: 1x20
+      - series: xen_drbd_domu{domu="db",state="running",drbd="not connected",instance="dom0-gamma"}
+        values: 1x20
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="XenDomuMissing",alertstate="firing",domu="web",instance="dom0-beta",severity="critical"}
+            value: 1

@@ -19,7 +19,7 @@ impl DomuSnapshot {
     }
 
     /// The other host of an unfinished migration, if DRBD has lost it and it may have the domU.
-    pub(crate) fn lost_partner(&self) -> Option<&HostName> {
+    fn lost_partner(&self) -> Option<&HostName> {
         let entry = self.state_entry.as_ref().filter(|it| it.is_unfinished())?;
         let is_lost = self.all_replicas().next().is_some() && self.is_cut_off_from(&entry.host);
         (is_lost && self.running_domain().is_none()).then_some(&entry.host)
@@ -44,15 +44,18 @@ impl DomuSnapshot {
 impl Domu<'_> {
     /// What `status` advises if this problem of one host takes a `recover`.
     pub(super) fn how_to_recover(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Vec<Advice> {
-        let is_unanswered = |host: &&HostName| self.answer_status(host) == AnswerStatus::Unanswered;
-        if let Some(snapshot) = on.snapshot
-            && let Some(partner) = snapshot.lost_partner().filter(is_unanswered)
-        {
-            return snapshot.how_to_recover_without(partner);
-        }
-        match problem.host_needed_by_recover(on).filter(is_unanswered) {
-            Some(host) => vec![Advice::recover_once_reachable(&self.name, host)],
-            None => vec![Advice::recover(&self.name)],
+        let partner = on.snapshot.and_then(DomuSnapshot::lost_partner);
+        let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
+            return vec![Advice::recover(&self.name)];
+        };
+        match (self.answer_status(host), on.snapshot) {
+            (AnswerStatus::Answered | AnswerStatus::NotAsked, _) => {
+                vec![Advice::recover(&self.name)]
+            }
+            (AnswerStatus::Unanswered, Some(snapshot)) if partner.is_some() => {
+                snapshot.how_to_recover_without(host)
+            }
+            _ => vec![Advice::recover_once_reachable(&self.name, host)],
         }
     }
 }

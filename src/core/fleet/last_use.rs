@@ -11,7 +11,7 @@ use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
-use crate::core::last_primary::{Contact, LastPrimary};
+use crate::core::last_primary::LastPrimary;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 use std::collections::BTreeSet;
@@ -41,6 +41,12 @@ impl Fleet {
             }
         }
         problems
+    }
+
+    /// The unclaimed resources of this host.
+    pub(crate) fn unclaimed_disks(&self) -> Vec<&ResourceName> {
+        let unclaimed = self.unclaimed_on(&self.here).into_iter();
+        unclaimed.map(|(name, _)| name).collect()
     }
 
     /// A problem for each missing host from which no list has ever come, if it may have been using a
@@ -112,8 +118,9 @@ impl Fleet {
     /// The unclaimed resources of this standby, each with the host that was using it.
     fn unclaimed_on<'a>(&self, standby: &'a Inventory) -> Vec<(&'a ResourceName, &'a HostName)> {
         let mut unclaimed = Vec::new();
-        for (name, LastPrimary { host, contact, .. }) in &standby.last_primaries {
-            let may_still_use_it = *contact != Contact::Back && self.sign_of_life(host).is_some();
+        for (name, last) in &standby.last_primaries {
+            let host = &last.host;
+            let may_still_use_it = !last.has_let_go() && self.sign_of_life(host).is_some();
             if self.has_answered(host) || may_still_use_it {
                 continue;
             }
@@ -189,7 +196,7 @@ impl<'a> Domu<'a> {
             return None;
         }
         let mut disks = on_standby.exclusive_disks();
-        let idle = disks.find(|disk| disk.last_primary.is_none())?;
+        let idle = disks.find(|disk| disk.last_primary.is_none_or(LastPrimary::has_let_go))?;
         let mut unclaimed = fleet.unclaimed_on(fleet.inventory_of(standby)?);
         unclaimed.retain(|(_, host)| has_host(dead, host));
         let (_, host) = unclaimed.first()?;

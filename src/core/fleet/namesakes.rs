@@ -10,6 +10,7 @@ use crate::core::domu_list::ListedDomu;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::placement::{Placement, runner_passes_for_home};
+use crate::core::remembered_fleet::OwnGuest;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
@@ -173,6 +174,22 @@ impl Domu<'_> {
         }
         let running = self.namesakes.iter().find(|namesake| namesake.has_domain)?;
         Some(Note::new(running.describe(), [Namesake::advice()]))
+    }
+
+    /// A host without an answer that has started a guest of this name on other disks than `on` has.
+    pub(super) fn silent_host_with_its_name(&self, on: &DomuOnHost<'_>) -> Option<&HostName> {
+        let fleet = self.fleet?;
+        let guest = OwnGuest {
+            name: &self.name,
+            resources: resources_of(on).into_iter().cloned().collect(),
+            disk_hosts: on.links().flat_map(|link| link.hosts.clone()).collect(),
+        };
+        let host = fleet
+            .here
+            .remembered
+            .host_with_new_namesake(on.host, &guest, |_| false)?;
+        let mut missing = fleet.missing_hosts();
+        missing.any(|(it, _)| it.same_host(host)).then_some(host)
     }
 
     /// Whether the record in the list of `sender` is that of a namesake.

@@ -26,7 +26,7 @@ pub enum DomuState {
     Running,
     /// The domU is running, and `recover` has something left to do.
     RunningAfterInterruption,
-    /// The domU's domain runs, and DRBD holds back its writes.
+    /// The domU's domain runs, and its writes wait or fail.
     Frozen,
     /// The domU's domain exists, and is paused, crashed or shut down.
     Halted(DomainState),
@@ -58,7 +58,7 @@ impl Domu<'_> {
     pub fn state(&self) -> DomuState {
         match &self.location {
             Location::RunningTwice(_) => DomuState::RunningTwice,
-            _ if self.is_frozen() => DomuState::Frozen,
+            _ if self.cannot_write() => DomuState::Frozen,
             _ if self.is_in_migration() => self.state_in_migration(),
             _ if self.is_rebooting() => DomuState::Rebooting,
             Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,

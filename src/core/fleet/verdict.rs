@@ -66,17 +66,13 @@ impl Domu<'_> {
     }
 
     /// Whether its domain runs, and its writes wait or fail.
-    fn cannot_write(&self) -> bool {
+    pub(super) fn cannot_write(&self) -> bool {
         let runners = self.hosts.iter().filter(|on| on.running_domain().is_some());
         let mut disks = runners.flat_map(|on| &on.disks);
-        self.is_frozen() || disks.any(|it| it.is_primary() && it.replica.reaches_no_usable_disk())
-    }
-
-    /// Whether its domain runs, and DRBD holds back its writes.
-    pub(super) fn is_frozen(&self) -> bool {
-        let runners = self.hosts.iter().filter(|on| on.running_domain().is_some());
-        let mut disks = runners.flat_map(|on| &on.disks);
-        disks.any(|disk| blocked_io_problem(self, disk).is_some())
+        disks.any(|disk| {
+            blocked_io_problem(self, disk).is_some()
+                || (disk.is_primary() && disk.replica.reaches_no_usable_disk())
+        })
     }
 
     /// A process that was suspended, as by Ctrl-Z, keeps its lock and does nothing.

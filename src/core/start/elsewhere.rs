@@ -41,7 +41,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
         }
     }
     if let Some(host) = &facts.answers.name_taken_by {
-        return Some(name_taken(facts.domu, host));
+        return Some(name_taken(facts, host));
     }
     // A shutdown at its home holds back only the daemon, for whose start nobody has asked since.
     if facts.cause == StartCause::DaemonRetry {
@@ -50,12 +50,20 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     None
 }
 
-/// This is a fault, so that the domU does not start either when the other guest is removed.
-fn name_taken(domu: &DomuName, host: &HostName) -> Decision {
+/// For an automatic start this is a fault, so that the domU does not start either when the other
+/// guest is removed.
+fn name_taken(facts: &StartFacts<'_>, host: &HostName) -> Decision {
+    let domu = facts.domu;
     let what = msg!(
         "{} has started a domU of this name meanwhile, on other disks, as after a restore",
         host
     );
+    if facts.cause == StartCause::Operator {
+        return Decision::Wait(Note::new(
+            what,
+            [Advice::failover_despite_namesake(host, domu)],
+        ));
+    }
     let advice = [
         Advice::Do(msg!(
             "To keep that one, remove the config and the entry here."

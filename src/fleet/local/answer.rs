@@ -106,6 +106,7 @@ impl LocalStatus {
                 .any(|resource| !configured.contains(&(&domu.name, &resource.replica.resource)));
             if has_other_disks
                 || snapshot.is_rebooting
+                || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())
                 || snapshot.lacks_an_uplink()
                 || !snapshot.abandoned_data().is_empty()
                 || !domu.problems().is_empty()

@@ -1,6 +1,6 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
-use crate::core::last_primary::{self, Contact, SeenRoles, StopSerials};
+use crate::core::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
@@ -44,7 +44,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 /// Drops what was kept of a host that is back, now that it has told of its guests itself.
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
     last_primaries::update(system, |records| {
-        records.retain(|_, last| last.contact != Contact::Back || !last.host.same_host(host));
+        records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
 }
 

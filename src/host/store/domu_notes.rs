@@ -11,7 +11,7 @@
 use crate::core::inventory::damage::OwnFile;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
+use crate::core::notes::{AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
@@ -250,7 +250,10 @@ pub(in crate::host) fn forget_abandoned_data_of(
     domu: &DomuName,
     resource: &ResourceName,
 ) {
-    let forget = |notes: &mut DomuNotes| notes.abandoned.retain(|old| old.resource != *resource);
+    let forget = |notes: &mut DomuNotes| {
+        notes.abandoned.retain(|old| old.resource != *resource);
+        notes.forks.retain(|it| it.common.resource != *resource);
+    };
     if let Err(why) = update(system, domu, forget) {
         system.log(&why.english());
     }
@@ -261,10 +264,27 @@ pub(crate) fn forget_all_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| notes.abandoned.clear())
+    update(system, domu, |notes| {
+        notes.abandoned.clear();
+        notes.forks.clear();
+    })
 }
 
 /// Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
 pub(crate) fn abandoned_data(system: &dyn System, domu: &DomuName) -> Vec<AbandonedData> {
     read(system, domu).unwrap_or_default().abandoned
+}
+
+/// An error is only logged.
+pub(in crate::host) fn save_fork(system: &dyn System, domu: &DomuName, fork: DataFork) {
+    let saved = update(system, domu, |notes| {
+        let mut known = notes.forks.iter_mut();
+        match known.find(|it| it.common.resource == fork.common.resource) {
+            Some(known) => *known = fork,
+            None => notes.forks.push(fork),
+        }
+    });
+    if let Err(why) = saved {
+        system.log(&why.english());
+    }
 }

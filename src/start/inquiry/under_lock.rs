@@ -33,22 +33,18 @@ impl StartInquiry {
         cause: StartCause,
     ) -> PeerAnswers {
         let mut name_taken_by = None;
+        let resources = Vec::from_iter(all_resources_of(&planned.disks).into_iter().cloned());
+        let (peers, domu) = (&mut self.peers, &planned.domu);
         if cause.is_automatic() {
             let fleet = self
                 .fleet
-                .get_or_insert_with(|| namesakes::catch_up(system, host_state, &mut self.peers));
-            let resources = all_resources_of(&planned.disks)
-                .into_iter()
-                .cloned()
-                .collect();
+                .get_or_insert_with(|| namesakes::catch_up(system, host_state, peers));
             name_taken_by = namesakes::host_that_took_the_name(
-                system,
-                host_state,
-                fleet,
-                &self.peers,
-                &planned.domu,
-                resources,
+                system, host_state, fleet, peers, domu, resources,
             );
+        } else if cause == StartCause::Operator {
+            name_taken_by =
+                namesakes::silent_host_with_the_name(system, host_state, peers, domu, resources);
         }
         PeerAnswers {
             name_taken_by,

@@ -29,6 +29,7 @@ use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
+use crate::core::advice::Advice;
 use crate::core::lock_holder::LockHolderState;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::replication::connect;
@@ -224,7 +225,10 @@ impl<'a> Domu<'a> {
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,
-            how_to_start: on.how_to_start(&self.name),
+            how_to_start: match self.silent_host_with_its_name(on) {
+                Some(host) => Advice::failover_despite_namesake(host, &self.name),
+                None => on.how_to_start(&self.name),
+            },
             is_in_maintenance: on.is_in_maintenance,
             has_failed_disk: on.exclusive_disks().any(DiskOnHost::has_failed),
             problem,

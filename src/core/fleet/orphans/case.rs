@@ -78,7 +78,7 @@ impl Domu<'_> {
         let was_on_dead_host = self.should_run_by_list_of(is_dead)
             || self
                 .last_primaries_on_unseen_hosts()
-                .any(|it| is_dead(&it.host));
+                .any(|it| is_dead(&it.host) && !it.has_let_go());
         let has_left_home = was_on_dead_host || self.placement.keeper != Keeper::Home;
         let is_up = !is_dead(home) && fleet.sign_of_life(home).is_some();
         (is_up && !has_left_home && !fleet.has_answered(home)).then_some(home)

@@ -86,7 +86,8 @@ pub struct PeerAnswers {
     /// In a cold move: the resources whose absent hosts both ends have disconnected before the
     /// shutdown.
     pub disconnected_for_move: Vec<ResourceName>,
-    /// For an automatic start: a host that has started a guest of this name meanwhile, on other disks.
+    /// A host that has started a guest of this name meanwhile, on other disks. For the operator's
+    /// start, only one that does not answer.
     pub name_taken_by: Option<HostName>,
 }
 

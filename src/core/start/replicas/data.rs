@@ -84,7 +84,10 @@ fn objection_to_unattached_peer_disk(
     );
     let command = OwnCommand::failover(domu).to_string();
     let advice = Advice::If(msg!("its data is not newer"), command);
-    Some(Note::new(what, Some(advice)))
+    Some(Note::new(
+        what,
+        check_usable(replica).is_ok().then_some(advice),
+    ))
 }
 
 /// The objection to the first volume here that is not UpToDate, if there is one.

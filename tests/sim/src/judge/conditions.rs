@@ -165,6 +165,7 @@ pub fn of_hosts(fleet: &Fleet, pattern: &str, here: &str, named: &[&str]) -> Opt
         | "HOST has stayed off"
         | "HOST, HOST has stayed off"
         | "HOST is dead, and HOST has stayed off"
+        | "HOST is dead and its domU of this name may be lost"
         | "HOST is dead and its last writes may be lost" => {
             named.iter().all(|name| !truth::is_on(fleet, name))
         }
