@@ -32,7 +32,7 @@ pub struct DomuNotes {
     /// What failovers have left behind: at most one note for each resource and dead host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<AbandonedData>,
-    /// What this host had when it last waited for its peer: at most one note for each resource.
+    /// What this host has written without its peer: at most one note for each resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forks: Vec<DataFork>,
 }

@@ -7,16 +7,14 @@
 //!   again. Only the note shows that the writes since the failover are missing.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
-use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
-use crate::core::notes::{AbandonedData, DataFork};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
-use crate::drbd::get_gi;
+use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
@@ -118,34 +116,6 @@ pub(crate) fn old_data_doubt_of(
         domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
     }
     old.cloned().map(DiskDoubt::OldData)
-}
-
-/// With a quorum, DRBD ends a split brain by itself. With a third disk, the UUIDs do not tell which
-/// host has begun a generation.
-fn may_fork_unnoticed(file: &ResourceConfig) -> bool {
-    file.quorum && !file.has_three_disks()
-}
-
-/// Notes each [`DataFork`] of a domU that waits here for its peer.
-pub(super) fn note_forks(system: &dyn System, host_state: &HostState, planned: &PlannedStart) {
-    let drbd = &host_state.drbd;
-    for name in own_resources_of(&planned.disks) {
-        if let Some(file) = drbd
-            .configured_resource(name)
-            .filter(|it| may_fork_unnoticed(it))
-            && let Some(peer) = drbd.absent_links(name).first().and_then(|link| link.peer)
-            && let Ok(volumes) = get_gi::uuids(system, file, peer)
-            && let Some(uuids) = BitmapUuids::if_ahead_of_peer(&volumes)
-        {
-            let common = AbandonedData {
-                resource: name.clone(),
-                host: host_state.host.clone(),
-                uuids,
-            };
-            let current = BitmapUuids::of_current(&volumes);
-            domu_notes::save_fork(system, &planned.domu, DataFork { common, current });
-        }
-    }
 }
 
 /// Saves a note on this host for each of the doubts that is about old data.

@@ -11,6 +11,7 @@
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod disk_doubts;
+pub(crate) mod forks;
 pub(crate) mod local_disks;
 pub(crate) mod observe;
 pub(crate) mod old_copies;

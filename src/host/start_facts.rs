@@ -19,6 +19,7 @@ use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCa
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::xen::Domain;
 use crate::host::disk_doubts;
+use crate::host::forks;
 use crate::host::observe::inspect::HostState;
 use crate::host::outlived_disks;
 use crate::host::peers::before_joining;
@@ -164,9 +165,10 @@ impl<'a> WantedStart<'a> {
             let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
             doubts.extend(peer.map(DiskDoubt::FenceMayStand));
         }
-        // After a failover here, the data is what the operator has chosen.
-        if is_down_here && self.cause.is_automatic() && dead_peers.is_empty() {
-            disk_doubts::note_forks(system, host_state, self.planned);
+        if is_down_here && (self.cause.is_automatic() || self.cause == StartCause::Operator) {
+            for name in own_resources_of(&self.planned.disks) {
+                forks::note(system, host_state, domu, name);
+            }
         }
         // Of the doubts, this saves only those about old data.
         disk_doubts::save_old_data_notes(system, domu, &doubts);

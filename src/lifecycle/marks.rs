@@ -125,8 +125,9 @@ pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbo
 }
 
 /// Like [`resend_missed`], with hosts that were asked already. It prints the result for each host
-/// that is sent a mark.
-pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) {
+/// that is sent a mark, and returns whether any has taken one.
+pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) -> bool {
+    let mut has_told_any = false;
     for domu in fleet.domus_named(fleet.here.marks.keys()) {
         // If this host has the newest mark, the change has a write for each host that missed it.
         let change = changes(&domu, PlacementEvent::MarksCompared);
@@ -138,11 +139,15 @@ pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) {
         for host in change.writes.iter().map(|write| &write.host) {
             if let Some(failed) = failed_writes.iter().find(|failed| failed.host == *host) {
                 context.warn(msg!("Warning: {}", failed.error.message()));
-            } else if domu.is_kept_off() {
+                continue;
+            }
+            has_told_any = true;
+            if domu.is_kept_off() {
                 context.out(msg!("{} now keeps {} off.", host, domu.name));
             } else {
                 context.out(msg!("{} no longer keeps {} off.", host, domu.name));
             }
         }
     }
+    has_told_any
 }

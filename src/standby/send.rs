@@ -22,6 +22,7 @@ use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
+use crate::host::forks;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -111,6 +112,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     let lock = domu_lists::lock_own(system)?;
     let host_state = inspect_host(context)?;
     peers::roles::note(system, &host_state);
+    forks::note_of_running_domus(system, &host_state);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());

@@ -56,7 +56,13 @@ impl Losses {
             let is_known_as_old = self.known_as_old.contains(&place);
             let is_accepted = has_warned(ran, domu, is_known_as_old)
                 || !is_known_as_old && has_gone_on_while_stopped(ran, domu);
-            if self.behind.contains(&place) && is_accepted {
+            // No host has the newer data any more, so this one is behind none.
+            let has_warned_of_overwrite = ran
+                .command
+                .starts_with(&format!("xen-migrate failover {} ", domu.name))
+                && self.given_up.contains(domu.name)
+                && ran.err.contains("has the old data of");
+            if self.behind.contains(&place) && is_accepted || has_warned_of_overwrite {
                 self.accepted.insert(place);
                 self.given_up.insert(domu.name);
             }

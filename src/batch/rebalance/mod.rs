@@ -59,14 +59,20 @@ pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     let fleet = fleet::ask_all(context, ALL_DOMUS)?;
-    let us = &fleet.here.host;
     fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
         away_from_home(&fleet.domu(domu)).is_some()
     })?;
-    if !args.dry_run {
-        // All hosts have just been asked, so tell those that have missed a `stop` or `start`.
-        marks::resend_missed_in_fleet(context, &fleet);
+    // All hosts have just been asked, so tell those that have missed a `stop` or `start`.
+    let has_sent_marks = !args.dry_run && marks::resend_missed_in_fleet(context, &fleet);
+    match rebalance_fleet(context, fleet, args)? {
+        // That code would promise that nothing has changed.
+        Exit::Refused if has_sent_marks => Ok(Exit::PartlyFailed),
+        exit => Ok(exit),
     }
+}
+
+fn rebalance_fleet(context: Context<'_>, fleet: Fleet, args: &RebalanceArgs) -> CommandResult {
+    let us = &fleet.here.host;
     let to_recover = domus_to_recover(context, &fleet, args);
     announce_recoveries(context, &to_recover);
     if !args.dry_run && !to_recover.is_empty() {

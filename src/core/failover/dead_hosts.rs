@@ -284,7 +284,10 @@ fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), F
     }
 }
 
-fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+pub(super) fn check_no_witness_reaches(
+    fleet: &Fleet,
+    host: &HostName,
+) -> Result<(), FailoverRefusal> {
     match fleet.witness_that_reaches(host) {
         Some((witness, how)) => Err(FailoverRefusal::ReachedByWitness {
             host: host.clone(),

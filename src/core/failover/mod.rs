@@ -110,6 +110,15 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;
+    // DRBD does not keep the domU from running beside its restored self, so that host must be dead too.
+    if let Some(host) = facts.domu.silent_host_with_its_name(here) {
+        let fleet = facts.fleet;
+        if !fleet.witnesses().is_empty() && fleet.probe_results_for(host).next().is_none() {
+            return Ok(FailoverDecision::AskWitnesses(vec![host.clone()]));
+        }
+        dead_hosts::check_no_witness_reaches(fleet, host)?;
+        warnings.push(msg!("WARNING: {} has started a domU of this name on other disks. If that host is still running, the domU will run twice.", host));
+    }
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {
             warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));

@@ -177,7 +177,7 @@ impl Domu<'_> {
     }
 
     /// A host without an answer that has started a guest of this name on other disks than `on` has.
-    pub(super) fn silent_host_with_its_name(&self, on: &DomuOnHost<'_>) -> Option<&HostName> {
+    pub(crate) fn silent_host_with_its_name(&self, on: &DomuOnHost<'_>) -> Option<&HostName> {
         let fleet = self.fleet?;
         let guest = OwnGuest {
             name: &self.name,

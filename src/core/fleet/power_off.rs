@@ -37,7 +37,12 @@ impl Fleet {
         names.extend(arriving.map(ToString::to_string));
         if !names.is_empty() {
             let text = msg!("{} still has: {}", host, join(unique(names), ", "));
-            let migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
+            let mut migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
+            for other in self.inventories() {
+                if other.maintenance.is_some() && has_host(&there.peers, &other.host) {
+                    migrate = migrate.when(msg!("{} is out of maintenance", other.host));
+                }
+            }
             return refusal(text, migrate.on(host));
         }
 

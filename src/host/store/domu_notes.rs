@@ -276,13 +276,19 @@ pub(crate) fn abandoned_data(system: &dyn System, domu: &DomuName) -> Vec<Abando
 }
 
 /// An error is only logged.
-pub(in crate::host) fn save_fork(system: &dyn System, domu: &DomuName, fork: DataFork) {
+pub(in crate::host) fn set_fork(
+    system: &dyn System,
+    domu: &DomuName,
+    resource: &ResourceName,
+    fork: Option<DataFork>,
+) {
+    let known = read(system, domu).unwrap_or_default().forks;
+    if known.into_iter().find(|it| it.common.resource == *resource) == fork {
+        return;
+    }
     let saved = update(system, domu, |notes| {
-        let mut known = notes.forks.iter_mut();
-        match known.find(|it| it.common.resource == fork.common.resource) {
-            Some(known) => *known = fork,
-            None => notes.forks.push(fork),
-        }
+        notes.forks.retain(|it| it.common.resource != *resource);
+        notes.forks.extend(fork);
     });
     if let Err(why) = saved {
         system.log(&why.english());

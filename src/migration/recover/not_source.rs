@@ -168,6 +168,12 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     if there.has_migration_cap() {
         return true;
     }
+    // Both expect the domU, as after a failover that was killed. Each would leave the recovery to
+    // the other, so the home does it.
+    if peer_entry.state.is_incoming() {
+        return state_here == Some(MigrationState::Arriving)
+            && peer_entry.state == MigrationState::Returning;
+    }
     // This host still expects the domU, so the peer was the source. Its entry is no longer
     // `Leaving`, but its side is still unfinished if it has DRBD's options to restore.
     state_here.is_some_and(|state| state.is_incoming())

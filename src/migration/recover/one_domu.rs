@@ -177,5 +177,9 @@ fn go_on_without_retired_peer(mut session: Session<'_>, scope: RecoveryScope) ->
     if here.state_entry.is_some() {
         return Ok(Exit::Done);
     }
-    find_peer_and_settle(session, here, scope)
+    // The entry has been ended, even if the new peer cannot be asked for more.
+    match find_peer_and_settle(session, here, scope)? {
+        Exit::Unreachable => Ok(Exit::Done),
+        exit => Ok(exit),
+    }
 }

@@ -124,7 +124,14 @@ impl<'a> MissingHosts<'a> {
         let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
         let mut dead_already = unique(declared.map(|declared| declared.host.clone()));
         dead_already.retain(|host| !host.same_host(dead) && self.fleet.may_be_dead(host));
-        if dead_already.is_empty() && has_host(&self.switched_hosts, dead) {
+        // A host that reaches nobody switches none off, unless the others can be called dead too.
+        let mut unanswered = self.fleet.unanswered_hosts();
+        let may_switch = self
+            .fleet
+            .check_is_not_isolated(std::slice::from_ref(dead))
+            .is_ok()
+            || unanswered.all(|(host, _)| self.fleet.may_be_dead(host));
+        if dead_already.is_empty() && has_host(&self.switched_hosts, dead) && may_switch {
             return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
         }
         if dead_already.is_empty() {

@@ -22,7 +22,7 @@ pub fn any(world: &mut World) -> Result<(), Ended> {
     }
 }
 
-fn config_path(guest: &str) -> String {
+pub fn config_path(guest: &str) -> String {
     format!("/etc/xen/drbd-auto/{guest}.cfg")
 }
 

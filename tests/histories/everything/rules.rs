@@ -1,5 +1,6 @@
 //! When the judge is asked, and the rules that need a history to go on.
 
+use super::chores::config_path;
 use super::services;
 use super::world::{Ended, Host, World};
 use crate::failure::Rule;
@@ -132,6 +133,7 @@ fn follow_status_on(world: &mut World, host: Host) -> Result<Ran, Ended> {
     let status = world.run(host, STATUS)?;
     follow(world, &status, &mut Vec::new())?;
     delete_second_entries(world, &status)?;
+    move_configs_to_their_disks(world, &status)?;
     Ok(status)
 }
 
@@ -151,6 +153,29 @@ fn delete_second_entries(world: &mut World, status: &Ran) -> Result<(), Ended> {
                 .all(|it| entry.split(' ').next() != Some(it))
         });
         world.play(format!("file {host} {TABLE}: {}\\n", kept.join("\\n")))?;
+    }
+    Ok(())
+}
+
+/// Nor has the alarm of a config whose disk has moved away before any list had its guest.
+fn move_configs_to_their_disks(world: &mut World, status: &Ran) -> Result<(), Ended> {
+    for guest in world.truth(truth::missing_guests) {
+        let path = config_path(&guest);
+        let holders = world.hosts_where(|fleet, host| {
+            truth::is_on(fleet, host) && truth::holders(fleet, &guest).contains(host)
+        });
+        let former = world.living().into_iter().find(|host| {
+            !holders.contains(host)
+                && status
+                    .err
+                    .contains(&format!("{host}: the domU of {path} may be down"))
+        });
+        if let (Some(former), Some(home)) = (former, holders.first()) {
+            let text = world.hosts.lab.file(former, &path).unwrap_or_default();
+            world.play(format!("file {home} {path}: {}", text.replace('\n', "\\n")))?;
+            world.play(format!("hide {former} {path}"))?;
+            world.run(home, &format!("xen-migrate start {guest}"))?;
+        }
     }
     Ok(())
 }

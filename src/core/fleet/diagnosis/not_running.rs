@@ -116,14 +116,14 @@ impl<'a> Domu<'a> {
         })
     }
 
-    /// The problem of a stopped domU with a resource whose best disk is Outdated, although all of
-    /// its hosts are connected. The last writes may then be only on a disk that has failed.
+    /// The problem of a stopped domU with a resource whose best disk is Outdated or only
+    /// Consistent, although all its hosts are connected. A failed disk may have the last writes.
     fn only_outdated_disks_problem(&self) -> Option<Problem> {
         let is_outdated_and_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
             let mut peer_volumes = peers.flat_map(|peer| &peer.volumes);
             let mut local_volumes = disk.replica.volumes.iter();
-            local_volumes.any(|volume| volume.disk == Disk::Outdated)
+            local_volumes.any(|volume| matches!(volume.disk, Disk::Outdated | Disk::Consistent))
                 && disk.replica.is_connected()
                 && peer_volumes.all(|volume| !volume.disk.may_be_newest())
         };

@@ -134,7 +134,7 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     let states_a_fact = advice
         .condition
         .as_ref()
-        .is_some_and(|it| !it.contains("should run"));
+        .is_some_and(|it| !it.contains("should"));
     if !states_a_fact && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
         return Ok(());
     }
