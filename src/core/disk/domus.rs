@@ -111,7 +111,8 @@ fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), 
     };
     let layout = survey.find(event.from).and_then(|it| it.own_layout(name));
     let standby = layout.and_then(|it| it.sites_with_disks().find(|it| it.host != *event.from));
-    let together = standby.map(|site| {
+    // In the middle of a move, the old home may still name the new one.
+    let together = standby.filter(|site| site.host != home.host).map(|site| {
         let command = OwnCommand::MoveDisk {
             name: name.as_str(),
             from: &site.host,

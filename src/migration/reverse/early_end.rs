@@ -5,6 +5,7 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
+use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
@@ -159,7 +160,9 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).with_advice(match here.migrated_to() {
         // It has ended while it was away. `start` takes it out of the state files first.
-        Some(_) if HostRecords::of(here).is_home() => OwnCommand::Start(domu).as_fix(),
+        Some(_) if HostRecords::of(here).is_home() => DomuOnHost::of(here)
+            .advice_to_bring_here(OwnCommand::Start(domu).as_fix())
+            .as_seen_from(us),
         // This host has only forwarded the domU, and is not its home, so starting it here is a
         // failover. No host is dead. The reason is printed as it is, hence its quotes.
         Some(_) => OwnCommand::Failover {

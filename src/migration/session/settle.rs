@@ -12,7 +12,6 @@
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session, SettlementAndError};
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
-use crate::core::drbd::Role;
 use crate::core::exit::Failure;
 use crate::core::message::Message;
 use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
@@ -21,7 +20,6 @@ use crate::core::migration::{Migration, Transfer};
 use crate::core::names::{HostName, join, unique};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::Moment;
-use crate::core::xen::Toolstack;
 use crate::host::peers::roles;
 use crate::migration::placement;
 use crate::msg;
@@ -196,9 +194,7 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             self.session.last_peer_snapshot = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(self.start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
-            let is_changing =
-                has_nameless_domain(&here, &there) || is_xend_releasing_disks(&here, &there);
-            if waited < NAMELESS_DOMAIN_LIMIT && is_changing {
+            if waited < NAMELESS_DOMAIN_LIMIT && has_nameless_domain(&here, &there) {
                 system.sleep_uninterrupted(Duration::from_secs(1));
                 continue;
             }
@@ -431,14 +427,4 @@ fn no_progress(peer: &HostName) -> Message {
         MAX_ATTEMPTS,
         peer
     )
-}
-
-/// Without a key, only the roles show that `xm migrate` has succeeded. The hotplug script may demote
-/// a disk a moment after its domain has gone.
-fn is_xend_releasing_disks(here: &DomuSnapshot, there: &PeerInspectionResult) -> bool {
-    let mut replicas = here.replicas.iter().map(|it| &it.replica);
-    there.is_none()
-        && here.toolstack == Toolstack::Xm
-        && here.domains.is_empty()
-        && replicas.any(|it| it.role == Role::Primary && it.peer_is_primary())
 }
