@@ -408,7 +408,7 @@ mod tests {
             }),
             latest_migration: Some(latest_migration),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
-            missing_domus: BTreeSet::new(),
+            missing_domus: BTreeSet::from(["mail".to_string()]),
             rehearsal: Rehearsal {
                 domus_with_host: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
                 ..Rehearsal::default()

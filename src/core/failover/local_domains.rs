@@ -30,16 +30,13 @@ pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, F
 /// The advice that starts the domU here from its disks if `host` is dead. `failover` itself removes
 /// only a useless domain of a migration. If there is any other, the advice first destroys them all.
 pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
-    let mut replicas = here.all_replicas();
-    if replicas.any(|it| it.replica.reaches_no_usable_disk()) {
-        return Advice::bring_back(host);
-    }
     let mut commands = Vec::new();
     if check_local_domains(here) != Ok(LocalDomains::NoneThatCounts) {
         for local in &here.domains {
             commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
         }
     }
-    let absent = DomuOnHost::of(here).absent_hosts_not_declared_dead();
-    Advice::failover_without(host, &absent, &here.domu).preceded_by(commands)
+    DomuOnHost::of(here)
+        .how_to_fail_over(&here.domu, host)
+        .preceded_by(commands)
 }

@@ -4,58 +4,48 @@ use super::hosts::AnswerStatus;
 use super::problem::Problem;
 use super::{Domu, DomuOnHost};
 use crate::core::advice::Advice;
-use crate::core::failover;
-use crate::core::migration::split_brain::is_connected;
-use crate::core::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::names::{DomuName, HostName};
 
-impl DomuSnapshot {
-    /// How the domU's unfinished migration is ended, if its other host has not been heard.
-    pub(crate) fn how_to_recover(&self) -> Vec<Advice> {
-        match self.lost_partner() {
-            Some(host) => self.how_to_recover_without(host),
-            None => vec![Advice::recover(&self.domu)],
-        }
-    }
-
+impl DomuOnHost<'_> {
     /// The other host of an unfinished migration, if DRBD has lost it and it may have the domU.
-    fn lost_partner(&self) -> Option<&HostName> {
-        let entry = self.state_entry.as_ref().filter(|it| it.is_unfinished())?;
-        let is_lost = self.all_replicas().next().is_some() && self.is_cut_off_from(&entry.host);
+    pub(crate) fn lost_partner(&self) -> Option<&HostName> {
+        let entry = self.state_entry.filter(|it| it.is_unfinished())?;
+        let is_connected = self
+            .links()
+            .any(|link| link.may_lead_to(&entry.host) && link.is_connected());
+        let is_lost = !self.disks.is_empty() && !is_connected;
         (is_lost && self.running_domain().is_none()).then_some(&entry.host)
     }
 
-    /// The advice for a domU that may be on `peer`, which does not answer.
-    pub(crate) fn how_to_recover_without(&self, peer: &HostName) -> Vec<Advice> {
-        let mut advice = vec![Advice::recover_once_reachable(&self.domu, peer)];
-        // A peer to which DRBD is connected is not dead. `failover` starts the domU from its disk,
-        // because the memory of a suspended domain is older if the domU has run on the peer.
-        if self.is_cut_off_from(peer) {
-            advice.push(failover::advice_if_dead(self, peer).on(&self.host));
+    /// How the domU gets started here if `host` is dead, once no domain is in the way.
+    pub(crate) fn how_to_fail_over(&self, name: &DomuName, host: &HostName) -> Advice {
+        if self
+            .disks
+            .iter()
+            .any(|it| it.replica.reaches_no_usable_disk())
+        {
+            return Advice::bring_back(host);
         }
-        advice
-    }
-
-    fn is_cut_off_from(&self, peer: &HostName) -> bool {
-        !self.all_replicas().any(|it| is_connected(it, peer))
+        Advice::failover_without(host, &self.absent_hosts_not_declared_dead(), name)
     }
 }
 
 impl Domu<'_> {
     /// What `status` advises if this problem of one host takes a `recover`.
     pub(super) fn how_to_recover(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Vec<Advice> {
-        let partner = on.snapshot.and_then(DomuSnapshot::lost_partner);
+        let (name, partner) = (&self.name, on.lost_partner());
         let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
-            return vec![Advice::recover(&self.name)];
+            return vec![Advice::recover(name)];
         };
-        match (self.answer_status(host), on.snapshot) {
-            (AnswerStatus::Answered | AnswerStatus::NotAsked, _) => {
-                vec![Advice::recover(&self.name)]
+        let later = Advice::recover_once_reachable(name, host);
+        match self.answer_status(host) {
+            AnswerStatus::Answered | AnswerStatus::NotAsked => vec![Advice::recover(name)],
+            // `recover` says what to do with a domain that would stand in the way of a failover.
+            _ if partner.is_some() && on.domain().is_some() => vec![Advice::recover(name)],
+            AnswerStatus::Unanswered if partner.is_some() => {
+                vec![later, on.how_to_fail_over(name, host)]
             }
-            (AnswerStatus::Unanswered, Some(snapshot)) if partner.is_some() => {
-                snapshot.how_to_recover_without(host)
-            }
-            _ => vec![Advice::recover_once_reachable(&self.name, host)],
+            _ => vec![later],
         }
     }
 }

@@ -330,7 +330,12 @@ fn what_is_not_on_every_disk_is_a_problem() {
         let mut hosts = TestHosts::pair().runs("alpha");
         spoil(&mut hosts);
         let fleet = hosts.local("alpha");
-        assert_eq!(line(&fleet), format!("running [alpha] {drbd}"));
+        let state = if problem.starts_with("no disk") {
+            "frozen"
+        } else {
+            "running"
+        };
+        assert_eq!(line(&fleet), format!("{state} [alpha] {drbd}"));
         assert_eq!(problems(&fleet).join("; "), problem);
     }
 }

@@ -3,6 +3,8 @@
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
+use crate::core::failover;
+use crate::core::fleet::DomuOnHost;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::recover_if_it_does_not_arrive;
 use crate::core::names::DomuName;
@@ -39,14 +41,15 @@ pub(crate) fn unfinished_migration_failure(
     here: Option<&DomuSnapshot>,
 ) -> Failure {
     let text = msg!("{}: {}.", entry.domu, describe_unfinished(entry));
-    let mut failure = Failure::new(Exit::Refused, text);
-    let Some(here) = here else {
-        return failure.with_advice(Advice::recover(&entry.domu));
-    };
-    for advice in here.how_to_recover() {
-        failure = failure.with_advice(advice.as_seen_from(&here.host));
+    let failure = Failure::new(Exit::Refused, text);
+    if let Some(here) = here
+        && let Some(host) = DomuOnHost::of(here).lost_partner()
+    {
+        return failure
+            .with_advice(Advice::recover_once_reachable(&entry.domu, host))
+            .with_advice(failover::advice_if_dead(here, host));
     }
-    failure
+    failure.with_advice(Advice::recover(&entry.domu))
 }
 
 /// The failure of a command while this host receives the domU.

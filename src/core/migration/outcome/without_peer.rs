@@ -13,9 +13,10 @@ use super::{
 };
 use crate::core::advice::Advice;
 use crate::core::drbd::Role;
+use crate::core::failover;
 use crate::core::message::Message;
-use crate::core::migration::Migration;
 use crate::core::migration::by_hand::{recover_afterwards, resume_command};
+use crate::core::migration::{Migration, split_brain};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -135,6 +136,16 @@ fn may_run_on_target(
         );
         advice.push(Advice::If(condition, resume_command(here, domain)).on(&here.host));
     }
-    advice.extend(here.how_to_recover_without(to));
+    advice.push(Advice::recover_once_reachable(domu, to));
+    // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.
+    // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
+    // the peer, the domain's memory is older than the disk.
+    if !here
+        .all_replicas()
+        .any(|r| split_brain::is_connected(r, to))
+    {
+        let failover = failover::advice_if_dead(here, to);
+        advice.push(failover.on(&here.host));
+    }
     Settlement::new(Outcome::Undecided(what), advice)
 }
