@@ -93,8 +93,6 @@ struct Figures {
     unlimited: Times,
     /// Measured once and on the slow link: it takes minutes, and the processor is its limit.
     ssh_compressing: Option<f64>,
-    /// The faster of the pipes, once and on the slow link. `None` for random data.
-    pipe: Option<(Compressor, f64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -107,6 +105,23 @@ struct Times {
     /// CPU seconds for each GiB, on the source and on the target.
     cpu: [f64; 2],
     plain_cpu: [f64; 2],
+    /// The faster of the pipes, each measured once. `None` for random data.
+    pipe: Option<(Compressor, f64)>,
+}
+
+impl Times {
+    /// This limit, or else a share of the faster pipe's time.
+    fn limit(&self, share_of_plain: f64) -> Limit {
+        let limit = Limit::AtMost(share_of_plain);
+        match self.pipe {
+            Some((compressor, seconds)) => limit.or(Limit::ShareOf {
+                share: SHARE_OF_PIPE,
+                seconds,
+                way: compressor.name(),
+            }),
+            None => limit,
+        }
+    }
 }
 
 pub fn rows() -> Vec<Row> {
@@ -131,14 +146,7 @@ pub fn rows() -> Vec<Row> {
 
 fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
     let (gigabit, unlimited) = (&figures.gigabit, &figures.unlimited);
-    let mut on_gigabit = Limit::AtMost(case.limit);
-    if let Some((compressor, seconds)) = figures.pipe {
-        on_gigabit = on_gigabit.or(Limit::ShareOf {
-            share: SHARE_OF_PIPE,
-            seconds,
-            way: compressor.name(),
-        });
-    }
+    let on_gigabit = gigabit.limit(case.limit);
     let time = |link: &str, ours, other, beside, limit| Row {
         what: format!("{}, {link}", case.name()),
         ours,
@@ -159,7 +167,7 @@ fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
     let on_unlimited = match case.kind {
         // It cannot be compressed, and what is gained otherwise lies within the noise.
         Kind::Random => Limit::AtMost(1.0).with_goal(Limit::AtMost(0.9)),
-        _ => Limit::AtMost(0.9),
+        _ => unlimited.limit(0.9),
     };
     let mut rows = vec![
         size("all with LZ4", figures.mib * figures.left_by_lz4),
@@ -186,10 +194,15 @@ fn rows_of(case: &LinkCase, figures: &Figures) -> Vec<Row> {
                 limit: Limit::None,
             });
         }
-    }
-    if let Some((compressor, other)) = figures.pipe {
-        let beside = compressor.name();
-        rows.push(time("1 Gbit/s", gigabit.ours, other, beside, Limit::None));
+        if let Some((compressor, other)) = times.pipe {
+            rows.push(time(
+                link,
+                times.ours,
+                other,
+                compressor.name(),
+                Limit::None,
+            ));
+        }
     }
     if let Some(other) = figures.ssh_compressing {
         rows.push(time("1 Gbit/s", gigabit.ours, other, "ssh -C", Limit::None));
@@ -272,18 +285,14 @@ fn size_in_mib() -> usize {
 fn measure(hosts: &Hosts, case: &LinkCase) -> Figures {
     let memory = Memory::new(case.kind, size_in_mib());
     let copy = |way| hosts.copy(way, &memory, case.mapping);
-    let unlimited = compare(copy, ROUNDS, memory.mib);
+    let unlimited = compare(copy, case, ROUNDS, memory.mib);
     let _link = Link::gigabit();
     // Here the link alone decides how long plain ssh takes.
-    let gigabit = compare(copy, 1, memory.mib);
+    let gigabit = compare(copy, case, 1, memory.mib);
     let is_quick = env::var_os("XEN_DRBD_BENCH_QUICK").is_some();
     let wants_compressing = !is_quick && case.mapping == Mapping::Instant;
     let ssh_compressing = wants_compressing.then(|| copy(Way::SshCompressing).seconds);
-    let is_compressible = !matches!(case.kind, Kind::Random);
-    let compressors = Compressor::ALL.into_iter().filter(|_| is_compressible);
-    let pipes = compressors.map(|compressor| (compressor, copy(Way::Piped(compressor)).seconds));
     Figures {
-        pipe: pipes.min_by(|one, other| one.1.total_cmp(&other.1)),
         mib: memory.mib as f64,
         left_by_lz4: memory.compression_ratio(Packing::Lz4),
         left_by_zstd: memory.compression_ratio(Packing::Zstd),
@@ -294,7 +303,12 @@ fn measure(hosts: &Hosts, case: &LinkCase) -> Figures {
 }
 
 /// Ours and plain ssh take turns, so that other load on the machine meets both.
-fn compare(copy: impl Fn(Way) -> Copied, plain_rounds: usize, mib: usize) -> Times {
+fn compare(
+    copy: impl Fn(Way) -> Copied,
+    case: &LinkCase,
+    plain_rounds: usize,
+    mib: usize,
+) -> Times {
     let (mut ours, mut plain) = (Vec::new(), Vec::new());
     for round in 0..ROUNDS {
         ours.push(copy(Way::Ours));
@@ -305,7 +319,11 @@ fn compare(copy: impl Fn(Way) -> Copied, plain_rounds: usize, mib: usize) -> Tim
     let most = |end: usize| ours.iter().map(|copy| copy.memory[end]).fold(0.0, f64::max);
     let gib = mib as f64 / 1024.0;
     let cpu = |copies: &[Copied]| [0, 1].map(|end| median_of(copies, |copy| copy.cpu[end]) / gib);
+    let is_compressible = !matches!(case.kind, Kind::Random);
+    let compressors = Compressor::ALL.into_iter().filter(|_| is_compressible);
+    let pipes = compressors.map(|compressor| (compressor, copy(Way::Piped(compressor)).seconds));
     Times {
+        pipe: pipes.min_by(|one, other| one.1.total_cmp(&other.1)),
         ours: median_of(&ours, |copy| copy.seconds),
         plain: median_of(&plain, |copy| copy.seconds),
         wire: median_of(&ours, |copy| copy.wire),
