@@ -38,6 +38,9 @@ pub struct DeadHost {
     /// for no others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domus: Vec<DomuName>,
+    /// If the host had called this one dead before: the serial of the record that told so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overruled_record: Option<u32>,
 }
 
 /// For each volume of a resource, the last data generation that an absent peer has of it.

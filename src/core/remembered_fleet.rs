@@ -47,6 +47,9 @@ struct RememberedHost {
     /// The domUs that it wanted running, and did not have. Releases before 0.7.0 drop this.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     down: Vec<DomuName>,
+    /// The hosts that count as dead there. They drop this too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dead: Vec<HostName>,
 }
 
 /// Which guest a host means by a name that another guest has too.
@@ -120,6 +123,20 @@ impl RememberedFleet {
             record.serial = record.serial.saturating_add(1);
             record.down = down;
         }
+    }
+
+    pub(crate) fn note_dead(&mut self, host: &HostName, dead: Vec<HostName>) {
+        let record = self.0.entry(host.clone()).or_default();
+        if record.dead != dead {
+            record.serial = record.serial.saturating_add(1);
+            record.dead = dead;
+        }
+    }
+
+    /// The serial of the host's record, if it has gone on without `other` by that record.
+    pub(crate) fn serial_if_without(&self, host: &HostName, other: &HostName) -> Option<u32> {
+        let records = self.records_of(host).filter(|it| has_host(&it.dead, other));
+        records.map(|record| record.serial).max()
     }
 
     pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {

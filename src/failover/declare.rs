@@ -25,7 +25,7 @@ use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{dead_hosts, history, status_file};
+use crate::host::store::{dead_hosts, history, remembered_fleet, status_file};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
@@ -81,6 +81,7 @@ pub(super) fn save_declaration(
             reason: context.reason.unwrap_or_default().to_string(),
             disks: covered,
             domus: declaration.domus.clone(),
+            overruled_record: remembered_fleet::read(system).serial_if_without(host, us),
         };
         // The cluster may know of the death only from the operator, whose word stays on record.
         if declaration.is_unattended
@@ -91,6 +92,7 @@ pub(super) fn save_declaration(
             dead = DeadHost {
                 disks: dead.disks,
                 domus: dead.domus,
+                overruled_record: dead.overruled_record,
                 ..earlier
             };
         }

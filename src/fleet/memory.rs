@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use crate::core::dead_host::DeadHost;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
@@ -42,6 +43,7 @@ pub(crate) fn remember_this_host(
                 in_table: host_state.table.entries.iter().map(|it| &it.domu).collect(),
                 taken_over: host_state.takeovers_in_force(system),
                 marks: &placement::marks(system),
+                dead_hosts: &dead_hosts::read(system),
             };
             seen.note_in(remembered);
             namesakes::note_own(system, host_state, remembered);
@@ -54,10 +56,6 @@ pub(crate) fn remember_this_host(
 pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) {
     let (us, drbd) = (&host_state.host, &host_state.drbd);
     let remembered = remembered_fleet::read(system);
-    // In a pair, the peer has no domU that this host does not know.
-    if remembered.other_hosts(us).len() < 2 {
-        return;
-    }
     let is_absent = |host: &HostName| {
         drbd.is_in_conf(host)
             && resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none()
@@ -152,6 +150,7 @@ struct SeenHost<'a> {
     in_table: HashSet<&'a DomuName>,
     taken_over: &'a BTreeMap<DomuName, Takeover>,
     marks: &'a BTreeMap<DomuName, StopMark>,
+    dead_hosts: &'a [DeadHost],
 }
 
 impl<'a> SeenHost<'a> {
@@ -167,6 +166,7 @@ impl<'a> SeenHost<'a> {
             in_table: inventory.table_entries.iter().map(|it| &it.domu).collect(),
             taken_over: &inventory.taken_over,
             marks: &inventory.marks,
+            dead_hosts: &inventory.dead_hosts,
         }
     }
 
@@ -181,6 +181,8 @@ impl<'a> SeenHost<'a> {
         remembered.note(self.host, self.peers.to_vec(), domus_to_miss(&self));
         remembered.note_down(self.host, wanted_domus(&self));
         remembered.note_starts(self.host, self.marks);
+        let dead = self.dead_hosts.iter().map(|it| it.host.clone());
+        remembered.note_dead(self.host, dead.collect());
         remembered.note_maintenance(self.host, self.maintenance);
     }
 }

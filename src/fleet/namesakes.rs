@@ -12,7 +12,7 @@ use crate::core::remembered_fleet::{OwnGuest, RememberedFleet};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
-use crate::host::store::{former_replicas, remembered_fleet};
+use crate::host::store::{dead_hosts, former_replicas, remembered_fleet};
 use crate::system::System;
 
 /// Notes which of the guests that run here have a namesake.
@@ -32,7 +32,8 @@ pub(super) fn note_own(
 }
 
 /// Brings what this host remembers up to date, after it may have been away. In a fleet in which all
-/// hosts are its peers, their answers about each domU are enough, and nobody is asked.
+/// hosts are its peers, their answers about each domU are enough. They are asked only for what
+/// they have seen of a host that counts as dead here.
 pub(crate) fn catch_up(
     system: &dyn System,
     host_state: &HostState,
@@ -41,14 +42,17 @@ pub(crate) fn catch_up(
     let us = &host_state.host;
     let mut remembered = remembered_fleet::read(system);
     let own_peers = inventory::peers(host_state);
+    let dead = Vec::from_iter(dead_hosts::read(system).into_iter().map(|it| it.host));
     let mut asked: Vec<HostName> = Vec::new();
     loop {
         let mut next = remembered.other_hosts(us);
-        if !peers.has_key() || next.iter().all(|host| has_host(&own_peers, host)) {
+        let are_all_peers = next.iter().all(|host| has_host(&own_peers, host));
+        if !peers.has_key() || (are_all_peers && dead.is_empty()) {
             return remembered;
         }
         next.retain(|host| {
             !has_host(&asked, host)
+                && !has_host(&dead, host)
                 && matches!(peers.state(host), PeerState::NotAsked | PeerState::Answered)
         });
         if next.is_empty() {

@@ -5,14 +5,32 @@ use super::StartInquiry;
 use crate::core::dead_host::DeadHost;
 use crate::core::names::{ResourceName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
-use crate::fleet::survivors;
+use crate::fleet::{namesakes, survivors};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, signs_of_life};
+use crate::host::store::dead_hosts;
 use crate::start::dead_hosts::wait_for_drbd;
 use crate::system::System;
 
 impl StartInquiry {
+    /// While this host was down, a dead one may have been back and have gone on without it. DRBD
+    /// here shows nothing of that, but other hosts remember.
+    pub(super) fn end_overtaken_declarations(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+    ) {
+        for dead in dead_hosts::read(system) {
+            let fleet = self
+                .fleet
+                .get_or_insert_with(|| namesakes::catch_up(system, host_state, &mut self.peers));
+            if fleet.serial_if_without(&dead.host, &host_state.host) > dead.overruled_record {
+                signs_of_life::record(system, &dead.host, "it has called this host dead since");
+            }
+        }
+    }
+
     /// Brings the declarations on this host up to date, for a start on these resources.
     pub(super) fn check_own_declarations(
         &mut self,

@@ -32,6 +32,9 @@ impl StartInquiry {
         planned: &PlannedStart,
         cause: StartCause,
     ) -> PeerAnswers {
+        if cause.is_automatic() || cause == StartCause::Operator {
+            self.end_overtaken_declarations(system, host_state);
+        }
         let mut name_taken_by = None;
         let resources = Vec::from_iter(all_resources_of(&planned.disks).into_iter().cloned());
         let (peers, domu) = (&mut self.peers, &planned.domu);
