@@ -121,6 +121,9 @@ fn attempt_failover(
     let domains =
         check_local_domains(&first_snapshot).map_err(|refusal| refusal.failure(domu, &job.dead))?;
     if domains == LocalDomains::AlreadyRunning {
+        if queue_place.is_none() && !cause.is_for_cluster() && !job.is_dry_run {
+            records::end_interrupted_stop(context, &first_snapshot);
+        }
         output::print_already_running(context, &first_snapshot);
         return Ok(AttemptEnd::AlreadyRunning);
     }

@@ -5,6 +5,7 @@ use crate::core::failover::{Declaration, FailoverPlan};
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::names::{DomuName, HostName};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::DiskSnapshot;
 use crate::failover::abandoned;
@@ -40,6 +41,14 @@ pub(super) fn record_start(
     // With the declaration, later starts need not wait for the dead hosts.
     if checked.relies_on_dead_hosts() {
         save_declaration(context, us, &declaration_for(&domu.name, &checked.plan));
+    }
+}
+
+/// The operator wants a domU that runs already. With its stop mark, nothing would miss it later.
+pub(super) fn end_interrupted_stop(context: Context<'_>, here: &DomuSnapshot) {
+    if here.is_kept_off() {
+        let command = placement::stop_or_start_command(context, &here.host);
+        placement::record(context, &Domu::of(here), PlacementEvent::Started(&command));
     }
 }
 
