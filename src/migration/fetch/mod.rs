@@ -43,6 +43,16 @@ pub(super) struct FetchRequest<'r> {
     pub timeout: Option<Duration>,
 }
 
+impl FetchReply {
+    /// Whether it is certain that the peer has changed nothing.
+    fn is_peer_unchanged(&self) -> bool {
+        match &self.answer {
+            Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
+            Err(error) => error.has_changed_nothing(),
+        }
+    }
+}
+
 /// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
 /// before the migration, and `found` has that peer and its snapshot.
 pub(super) fn fetch_live(
@@ -70,6 +80,10 @@ pub(super) fn fetch_live(
     }
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
+    if send_method == SendMethod::Keyless && reply.is_peer_unchanged() && session.is_replicating() {
+        let after = session.inspect_here()?;
+        return handle_no_arrival(session, &found.peer, here, &after, reply, recording);
+    }
     let (after, has_crashed) = finish_and_inspect(session, send_method, here, found)?;
     // If the connection to the peer was lost, what this host shows decides.
     let may_have_succeeded = match &reply.answer {
@@ -203,11 +217,7 @@ fn handle_no_arrival(
     for line in &reply.printed_lines {
         context.console.say(to, line);
     }
-    // Whether it is certain that the peer has changed nothing.
-    let is_peer_unchanged = match &reply.answer {
-        Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
-        Err(error) => error.has_changed_nothing(),
-    };
+    let is_peer_unchanged = reply.is_peer_unchanged();
     undo_preparation(session, peer, before, after, is_peer_unchanged)?;
     let (exit, text) = match reply.answer {
         // The peer reports a success that this host does not show.

@@ -25,12 +25,12 @@ use crate::msg;
 /// target that can never be inspected this gives the `has_arrived` of [`decide_without_peer`].
 ///
 /// After a success the target is Primary for every disk of the guest. It would have given the disks
-/// up again if its domain had failed.
+/// up again if its domain had failed. The role here tells nothing: a `phy:` disk that was promoted by
+/// a command stays Primary.
 pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
     let is_handed_over = |resource: &ResourceSnapshot| {
         let mut links = resource.links().into_iter();
-        resource.replica.role == Role::Secondary
-            && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
+        links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
     // A config may name further disks, which the guest does not use.
     let is_unused = |resource: &ResourceSnapshot| {
