@@ -153,7 +153,7 @@ fn forget_on_peer(
     let remote = peer(context, fleet, host);
     if let Err(error) = remote.request_lifecycle(domu, &LifecycleRequest::Forget) {
         context.err(error.message());
-        return Err(OwnCommand::Forget(domu).as_fix());
+        return Err(fleet.once_all_answer(OwnCommand::Forget(domu).as_fix()));
     }
     Ok(())
 }

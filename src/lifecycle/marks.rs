@@ -62,6 +62,9 @@ pub(super) fn warn_of_unnotified(
             // The host is reachable, and has refused the mark from this one. So the advice is to
             // type the command there.
             SaveError::OnPeer(error) if error.fault == PeerFault::Refused => {
+                if !could_start_on(domu, host) {
+                    continue;
+                }
                 same_command.as_fix().on(host)
             }
             _ => retry_later(host),
@@ -73,6 +76,16 @@ pub(super) fn warn_of_unnotified(
             .console
             .print_with_advice(To::Warning, &what, &advice, ADVICE_INDENT);
     }
+}
+
+/// False if the host is seen to have no config, or none of the domU's present disks.
+fn could_start_on(domu: &Domu<'_>, host: &HostName) -> bool {
+    let config = domu
+        .on(host)
+        .and_then(|there| there.snapshot?.config.known());
+    let disks = &domu.here().disks;
+    !config.is_some_and(Option::is_none)
+        && (disks.is_empty() || disks.iter().any(|disk| disk.may_be_on(host)))
 }
 
 /// The warning for a host that has missed the mark, with what it may do as a result.

@@ -293,6 +293,14 @@ fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Adv
                 to
             )));
         }
+        for end in [from, to] {
+            let entry = survey
+                .find(end)
+                .and_then(|it| it.domu(domu)?.records.state_entry.as_ref());
+            if entry.is_some_and(|it| it.is_unfinished()) {
+                return Some(OwnCommand::StatusOfFleet.as_see());
+            }
+        }
         let mut advice =
             OwnCommand::Migrate { domu, to }.as_fix_if(msg!("{} should run on {}", domu, to));
         let has_other_home = job.staying_sites().any(|site| {
@@ -361,7 +369,15 @@ fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
 pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) -> Result<(), Note> {
     match survey.host(from) {
         Err(_) if survey.counts_as_dead(from) || have_all_switched(job, survey) => Ok(()),
-        Err(why) => Err(Note::new(why.what, [Advice::failover_all_if_dead(from)])),
+        Err(why) => {
+            // The host of this command may know nothing of the dead one.
+            let mut failover = Advice::failover_all_if_dead(from);
+            let is_its_peer = |host: &&HostDisks| host.own_layouts().any(|it| it.has_host(from));
+            if let Some(peer) = survey.hosts.iter().find(is_its_peer) {
+                failover = failover.on(&peer.host).as_seen_from(&survey.hosts[0].host);
+            }
+            Err(Note::new(why.what, [failover]))
+        }
         Ok(_) => Ok(()),
     }
 }

@@ -7,10 +7,8 @@ use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
-use crate::core::former_replica::was_replaced;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{DiskDoubt, Permit};
@@ -120,19 +118,11 @@ fn check_is_not_replaced(
     there: &DomuOnHost<'_>,
     disk_there: &DiskOnHost<'_>,
 ) -> Result<(), FailoverRefusal> {
-    let (here, name) = (facts.domu.here(), disk_there.name());
-    let own = &facts.fleet.here.former_replicas;
-    let inventories = facts.fleet.inventories();
-    let is_replaced = inventories.iter().any(|it| {
-        it.host == *there.host && was_replaced(name, here.host, own, &it.former_replicas)
-    });
-    // Old data is better than a new replica that was never filled.
-    let is_unfilled = disk_there
-        .replica
-        .volumes
-        .iter()
-        .any(|it| it.disk == Disk::Inconsistent);
-    if is_replaced && !disk_there.may_be_on(here.host) && !is_unfilled {
+    let (fleet, name) = (facts.fleet, disk_there.name());
+    if fleet
+        .inventory_of(there.host)
+        .is_some_and(|it| it.has_replaced(&fleet.here, name))
+    {
         let what = msg!(
             "DRBD {} has moved away from this host, and {} has its data",
             name,

@@ -58,7 +58,7 @@ impl DomuProblem {
                 ends.sort();
                 (Cause::LostLink(ends), None)
             }
-            Problem::StartedElsewhere if !self.is_in_maintenance && !self.has_failed_disk => {
+            Problem::StartedElsewhere if !self.is_in_maintenance && !self.must_wait => {
                 (Cause::AwayFromHome, None)
             }
             Problem::PeerNotNotified(absent)

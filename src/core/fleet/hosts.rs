@@ -173,7 +173,7 @@ impl Fleet {
     }
 
     /// For a `Fix` that a missing host would make fail.
-    pub(super) fn once_all_answer(&self, advice: Advice) -> Advice {
+    pub(crate) fn once_all_answer(&self, advice: Advice) -> Advice {
         match self.unanswered_hosts().next() {
             Some((host, _)) => advice.when(msg!("{} is reachable again", host)),
             None => advice,

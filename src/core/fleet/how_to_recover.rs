@@ -3,19 +3,37 @@
 use super::hosts::AnswerStatus;
 use super::on_host::has_never_run;
 use super::problem::Problem;
-use super::{Domu, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::advice::Advice;
 use crate::core::names::{DomuName, HostName};
 
 impl DomuOnHost<'_> {
-    /// The other host of an unfinished migration, if DRBD has lost it and it may have the domU.
-    pub(crate) fn lost_partner(&self) -> Option<&HostName> {
+    /// The other host of an unfinished migration, if DRBD has lost it.
+    fn unconnected_partner(&self) -> Option<&HostName> {
         let entry = self.state_entry.filter(|it| it.is_unfinished())?;
         let is_connected = self
             .links()
             .any(|link| link.may_lead_to(&entry.host) && link.is_connected());
-        let is_lost = !self.disks.is_empty() && !is_connected;
-        (is_lost && self.running_domain().is_none()).then_some(&entry.host)
+        (!self.disks.is_empty() && !is_connected).then_some(&entry.host)
+    }
+
+    /// That host, if it may have the domU.
+    pub(crate) fn lost_partner(&self) -> Option<&HostName> {
+        self.unconnected_partner()
+            .filter(|_| self.running_domain().is_none())
+    }
+
+    /// For an unfinished migration whose other host is not known to answer.
+    pub(crate) fn how_to_end_migration(&self, name: &DomuName) -> Advice {
+        let declared = self.snapshot.map_or(&[][..], |it| &it.dead_hosts);
+        let is_needed = |host: &&HostName| {
+            let is_lost = self.is_retired(host) || self.is_declared_dead(host, declared);
+            !is_lost || self.entry_recoverable_without_peer().is_none()
+        };
+        match self.unconnected_partner().filter(is_needed) {
+            Some(host) => Advice::recover_once_reachable(name, host),
+            None => Advice::recover(name),
+        }
     }
 
     /// How the domU gets started here if `host` is dead, once no domain is in the way.
@@ -58,13 +76,19 @@ impl Problem {
         match self {
             Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
             Problem::MayRunTwice(peer) | Problem::ProbablyRunningTwice(peer) => peer.host.as_ref(),
+            Problem::StandAloneAfterMigration => Some(&on.state_entry?.host),
             Problem::StandAlone => match on.table_hosts {
-                Some([standby]) if on.disks.iter().all(|disk| disk.links.len() == 1) => {
-                    Some(standby)
-                }
+                Some([standby]) if on.disks.iter().all(has_one_peer) => Some(standby),
                 _ => on.links().find(|link| link.is_standalone())?.host(),
             },
             _ => None,
         }
     }
+}
+
+/// In the middle of a move, the kernel still has a link that drbd.conf has not.
+fn has_one_peer(disk: &DiskOnHost<'_>) -> bool {
+    disk.configured
+        .map_or(disk.links.len(), |it| it.peers.len())
+        == 1
 }

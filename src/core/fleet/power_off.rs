@@ -37,13 +37,7 @@ impl Fleet {
         names.extend(arriving.map(ToString::to_string));
         if !names.is_empty() {
             let text = msg!("{} still has: {}", host, join(unique(names), ", "));
-            let mut migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
-            for other in self.inventories() {
-                if other.maintenance.is_some() && has_host(&there.peers, &other.host) {
-                    migrate = migrate.when(msg!("{} is out of maintenance", other.host));
-                }
-            }
-            return refusal(text, migrate.on(host));
+            return refusal(text, self.how_to_empty(host));
         }
 
         if self.needs_vote_of(host) {
@@ -74,6 +68,22 @@ impl Fleet {
         Ok(())
     }
 
+    fn how_to_empty(&self, host: &HostName) -> Advice {
+        for domu in self.domus() {
+            let is_there = domu.on(host).is_some_and(|on| !on.domains.is_empty());
+            if is_there && !domu.seems_ready_to_migrate() {
+                return OwnCommand::StatusOfFleet.as_see();
+            }
+        }
+        let mut migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
+        for other in self.inventories() {
+            if other.maintenance.is_some() && has_host(&other.peers, host) {
+                migrate = migrate.when(msg!("{} is out of maintenance", other.host));
+            }
+        }
+        migrate.on(host)
+    }
+
     /// The same answers, as if another host had asked for them.
     fn seen_from(&self, there: &Inventory) -> Fleet {
         let mut others = self.others.clone();
@@ -97,7 +107,7 @@ impl Fleet {
         let mut probes = self.probe_results_for(host);
         let (text, advice) = if self.has_answered(host) {
             let text = msg!("{} answers, so it is not switched off.", host);
-            (text, OwnCommand::MigrateAll.as_fix().on(host))
+            (text, self.how_to_empty(host))
         } else if let Some(probe) = probes.find(|probe| probe.reachability == answers) {
             let text = msg!(
                 "{} answers {}, so it is not switched off.",

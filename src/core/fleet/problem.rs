@@ -30,8 +30,8 @@ pub struct DomuProblem {
     pub(super) how_to_start: Advice,
     /// The host is in maintenance, and so takes no domU.
     pub(super) is_in_maintenance: bool,
-    /// A disk of the domU has failed there, so it cannot migrate to that host.
-    pub(super) has_failed_disk: bool,
+    /// The command that mends it is refused until another problem is solved.
+    pub(super) must_wait: bool,
     /// What stands for `recover`, which may have to wait for another host.
     pub(super) how_to_recover: Vec<Advice>,
     /// Why the usual advice, which connects DRBD, must not be followed.

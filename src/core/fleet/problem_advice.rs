@@ -49,6 +49,9 @@ impl Problem {
 impl DomuProblem {
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
+        if self.must_wait {
+            return Vec::new();
+        }
         // Through a disk that is attached between two disconnected replicas, DRBD could pass the
         // data of one on to the other.
         if self.would_bridge_a_split {
@@ -96,7 +99,6 @@ impl DomuProblem {
                 attach,
             } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
-            Problem::StartedElsewhere if self.has_failed_disk => vec![],
             Problem::StartedElsewhere if self.is_in_maintenance => {
                 vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
             }

@@ -4,8 +4,8 @@
 use super::{ConfigSummary, HostProblem, Inventory, domu_of};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{ResourceConfig, Role};
-use crate::core::former_replica::{FormerReplica, MoveNews};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::former_replica::{FormerReplica, MoveNews, was_replaced};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
@@ -20,8 +20,33 @@ impl Inventory {
         domains.any(|domain| domu_of(&domain.name).as_ref() == Some(domu))
     }
 
-    fn has_unfinished_job(&self, name: &ResourceName) -> bool {
+    pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
         self.unfinished_disks.iter().any(|it| it.resource == *name)
+    }
+
+    /// Whether a move has taken the disk from `former`, and this host has its data. Old data is
+    /// better than a new replica that was never filled.
+    pub(crate) fn has_replaced(&self, former: &Inventory, name: &ResourceName) -> bool {
+        let is_filled = |it: &Replica| {
+            it.volumes
+                .iter()
+                .all(|volume| volume.disk != Disk::Inconsistent)
+        };
+        was_replaced(
+            name,
+            &former.host,
+            &former.former_replicas,
+            &self.former_replicas,
+        ) && self
+            .resource_config(name)
+            .is_some_and(|it| !it.may_have_host(&former.host))
+            && self.replica(name).is_none_or(is_filled)
+    }
+
+    /// Whether a move has taken this disk from the host, or has yet to bring it there.
+    pub(crate) fn lacks_moved_disk(&self, name: &ResourceName) -> bool {
+        let has_moved = self.former_replicas.iter().any(|it| it.resource == *name);
+        (has_moved || self.has_unfinished_job(name)) && self.replica(name).is_none()
     }
 
     fn news_of(&self, record: &FormerReplica) -> Option<MoveNews> {

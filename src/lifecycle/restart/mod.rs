@@ -119,8 +119,8 @@ fn restart_here(
             note.advice.push(Advice::Do(why.what));
             note.advice.extend(why.advice);
         } else {
-            note.advice
-                .push(OwnCommand::Start(name).as_fix_if(msg!("it should run")));
+            let start = domu.here().how_to_start(name).as_seen_from(us);
+            note.advice.push(start.when(msg!("it should run")));
         }
         return Err(refused(name, note));
     }

@@ -44,7 +44,10 @@ pub(super) fn no_route_failure(
     if let Some(entry) = entry.filter(|entry| entry.state.is_in_flight()) {
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
             Some(holder) => session::locked_failure(domu, &holder),
-            None => session::unfinished_migration_failure(entry, None),
+            None => {
+                let here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General);
+                session::unfinished_migration_failure(entry, here.as_ref().ok())
+            }
         };
     }
     if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {

@@ -45,8 +45,10 @@ pub(super) fn end_migration(
         return Ok(None);
     };
     session.connect_peer(peer);
-    // A host that answers is not lost, whatever was declared.
-    if matches!(session.inspect_peer(), Some(Ok(_))) {
+    // A host that answers is not lost, whatever was declared, and may have its own side to end.
+    if let Some(Ok(there)) = session.inspect_peer()
+        && (loss == PeerLoss::Dead || !has_nothing_left(&there))
+    {
         return Ok(None);
     }
     let steps = cleanup::steps_without_peer(here, entry, Moment::from(system.now()));
@@ -64,6 +66,14 @@ pub(super) fn end_migration(
         ),
     });
     Ok(Some(loss))
+}
+
+fn has_nothing_left(there: &DomuSnapshot) -> bool {
+    there.state_entry.is_none()
+        && there.domains.is_empty()
+        && there.replicas.is_empty()
+        && there.read_errors.is_empty()
+        && there.active_lock_holder().is_none()
 }
 
 /// Why the other host of the state entry need not be waited for. `None`: the entry has to stay.

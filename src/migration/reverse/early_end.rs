@@ -8,7 +8,6 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
-use crate::core::migration::describe_unfinished;
 use crate::core::names::HostName;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
@@ -68,13 +67,6 @@ pub(super) fn exit_if_already_here(
     }
     let entry = here.state_entry.as_ref();
     if let Some(entry) = entry.filter(|entry| entry.is_unfinished()) {
-        // The domU runs here, and the cleanup only waits for the other host.
-        let is_connected = here.all_replicas().all(|it| it.replica.is_connected());
-        if !entry.state.is_in_flight() && here.running_domain().is_some() && !is_connected {
-            let text = msg!("{}: {}.", domu, describe_unfinished(entry));
-            let recover = Advice::recover(domu).once_host_is_up(&entry.host);
-            return Err(Failure::new(Exit::Refused, text).with_advice(recover));
-        }
         return Err(session::unfinished_migration_failure(entry, Some(here)));
     }
     let entry_in_state = |state| entry.filter(|entry| entry.state == state);

@@ -42,14 +42,15 @@ pub(crate) fn unfinished_migration_failure(
 ) -> Failure {
     let text = msg!("{}: {}.", entry.domu, describe_unfinished(entry));
     let failure = Failure::new(Exit::Refused, text);
-    if let Some(here) = here
-        && let Some(host) = DomuOnHost::of(here).lost_partner()
-    {
-        return failure
-            .with_advice(Advice::recover_once_reachable(&entry.domu, host))
-            .with_advice(failover::advice_if_dead(here, host));
+    let Some(here) = here else {
+        return failure.with_advice(Advice::recover(&entry.domu));
+    };
+    let on_host = DomuOnHost::of(here);
+    let failure = failure.with_advice(on_host.how_to_end_migration(&entry.domu));
+    match on_host.lost_partner() {
+        Some(host) => failure.with_advice(failover::advice_if_dead(here, host)),
+        None => failure,
     }
-    failure.with_advice(Advice::recover(&entry.domu))
 }
 
 /// The failure of a command while this host receives the domU.

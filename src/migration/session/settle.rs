@@ -411,10 +411,8 @@ fn decide(
     if matches!(fault, Some(PeerFault::Unreachable(_))) && settlement.needs_later_recover {
         // The plain advice to run `recover` is replaced by one that says when.
         settlement.needs_later_recover = false;
-        let when = msg!("{} is reachable again", migration.to);
-        settlement
-            .advice
-            .push(Advice::recover(&here.domu).when(when));
+        let later = Advice::recover_once_reachable(&here.domu, &migration.to);
+        settlement.advice.push(later);
     }
     settlement
 }

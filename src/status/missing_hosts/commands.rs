@@ -54,7 +54,7 @@ fn startable_orphans(orphans: &Orphans) -> Vec<(&Orphan, &HostName)> {
     orphans
         .to_start
         .iter()
-        .chain(&orphans.stopped_at_home)
+        .chain(orphans.stopped_at_home.iter().filter(|it| !it.is_held_up))
         .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
         .collect()
 }

@@ -230,7 +230,7 @@ impl<'a> Domu<'a> {
                 None => on.how_to_start(&self.name),
             },
             is_in_maintenance: on.is_in_maintenance,
-            has_failed_disk: on.exclusive_disks().any(DiskOnHost::has_failed),
+            must_wait: self.must_advice_wait(on, &problem),
             problem,
         }
     }

@@ -59,10 +59,14 @@ impl Domu<'_> {
     }
 
     /// Where to repeat a command that may really stop or start the domU: on the host that has it,
-    /// else on its home, else on the host that runs this command.
+    /// else on its home, else on one with its config, else on the host that runs this command.
     fn host_to_stop_or_start_on(&self) -> &HostName {
         let current = self.current_host().map(|on| on.host);
-        current.or(self.home()).unwrap_or(self.here().host)
+        let with_config = self.hosts.iter().find(|on| on.has_config).map(|on| on.host);
+        current
+            .or(self.home())
+            .or(with_config)
+            .unwrap_or(self.here().host)
     }
 
     /// Where to repeat a command that has nothing to stop or start, and only tells the other hosts.

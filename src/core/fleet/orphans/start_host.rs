@@ -21,6 +21,9 @@ pub struct Orphan {
     /// host may have gone on without it.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub maybe_old_disk_state: Option<Disk>,
+    /// A failover on `start_on` is refused until a move has ended, or a living host is connected.
+    #[serde(skip)]
+    pub is_held_up: bool,
 }
 
 impl Orphan {
@@ -50,10 +53,15 @@ impl Orphan {
 impl Domu<'_> {
     /// The domU as an orphan, with the best host to start it on.
     pub(super) fn to_orphan(&self) -> Orphan {
-        let candidates = self.hosts.iter().filter(|on_host| on_host.can_start());
+        let candidates = self
+            .hosts
+            .iter()
+            .filter(|on_host| on_host.can_start() && !self.has_replaced_disk(on_host));
         let best = candidates.min_by_key(|on_host| {
             // The preferences, most important first. `false` sorts before `true`.
             (
+                // All its disks.
+                self.is_half_moved_from(on_host),
                 // The newest data.
                 first_state_if_maybe_old(on_host).is_some(),
                 // An interrupted migration of the domU, because no other host may start it then.
@@ -68,7 +76,47 @@ impl Domu<'_> {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
             maybe_old_disk_state: best.and_then(first_state_if_maybe_old),
+            is_held_up: best
+                .is_some_and(|it| self.is_half_moved_from(it) || self.lacks_living_peer(it)),
         }
+    }
+
+    fn has_replaced_disk(&self, on_host: &DomuOnHost<'_>) -> bool {
+        let Some((fleet, own)) = self.fleet.zip(self.inventory_for_failover(on_host.host)) else {
+            return false;
+        };
+        let mut others = fleet
+            .inventories()
+            .into_iter()
+            .filter(|it| it.host != own.host);
+        others.any(|it| {
+            on_host
+                .disks
+                .iter()
+                .any(|disk| it.has_replaced(own, disk.name()))
+        })
+    }
+
+    /// Whether moves have left that host with only some of the disks.
+    fn is_half_moved_from(&self, on_host: &DomuOnHost<'_>) -> bool {
+        let Some(own) = self.inventory_for_failover(on_host.host) else {
+            return false;
+        };
+        let records = own
+            .received_lists
+            .values()
+            .filter_map(|list| list.current_record(&self.name));
+        let listed = records.flat_map(|record| &record.resources);
+        let mut names = self.disks().map(DiskOnHost::name).chain(listed);
+        names.any(|name| own.lacks_moved_disk(name))
+    }
+
+    fn lacks_living_peer(&self, on_host: &DomuOnHost<'_>) -> bool {
+        let lost = on_host
+            .exclusive_disk_links()
+            .filter(|it| !it.is_connected() && !it.is_diskless);
+        lost.filter_map(|link| link.host())
+            .any(|host| self.on(host).is_some())
     }
 
     /// Why the gate on a host would refuse to start the domU in a `failover ALL`.

@@ -4,6 +4,7 @@
 use crate::core::advice::Advice;
 use crate::core::check::Check;
 use crate::core::command::OwnCommand;
+use crate::core::fleet::DomuOnHost;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{
@@ -39,11 +40,11 @@ impl Checks<'_> {
             .as_ref()
             .filter(|entry| entry.is_unfinished())
         {
-            self.add_objection(
-                Check::Interrupted,
-                describe_unfinished(entry),
-                Advice::recover(domu),
-            );
+            let advice = match self.there {
+                Some(there) if there.host.same_host(&entry.host) => Advice::recover(domu),
+                _ => DomuOnHost::of(here).how_to_end_migration(domu),
+            };
+            self.add_objection(Check::Interrupted, describe_unfinished(entry), advice);
         }
         if let Some(holder) = &here.domu_lock_holder {
             let what = msg!("{} is locked by {}", domu, holder);

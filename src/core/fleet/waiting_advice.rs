@@ -1,0 +1,50 @@
+//! Which advice has to wait, because its command is refused until other work on the domU has ended.
+//! That work is a problem of its own, with its own advice.
+
+use super::problem::{LinkFix, Problem};
+use super::{DiskOnHost, Domu, DomuOnHost, Location};
+use crate::core::names::ResourceName;
+use crate::core::status_file::StateEntry;
+
+impl Domu<'_> {
+    pub(super) fn must_advice_wait(&self, on: &DomuOnHost<'_>, problem: &Problem) -> bool {
+        match problem {
+            Problem::StartedElsewhere => {
+                on.exclusive_disks().any(DiskOnHost::has_failed) || self.has_unfinished_work()
+            }
+            Problem::MissedStop(_) => {
+                let is_unseen = matches!(
+                    self.location,
+                    Location::Unknown(_) | Location::ByStateFile(_)
+                );
+                self.is_in_migration() || (is_unseen && !self.may_only_be_on_dead_hosts())
+            }
+            Problem::RunningButKeptOff
+            | Problem::MissedStart { .. }
+            | Problem::DamagedStopMark(..) => self.is_in_migration(),
+            Problem::NotConnected {
+                fix: LinkFix::Rebuild(name, _),
+                ..
+            } => self.has_disk_job(name),
+            _ => false,
+        }
+    }
+
+    /// Whether nothing is wrong with it but, at most, its place.
+    pub(super) fn seems_ready_to_migrate(&self) -> bool {
+        let mut problems = self.problems().into_iter();
+        problems.all(|it| it.problem == Problem::StartedElsewhere) && !self.has_unfinished_work()
+    }
+
+    fn has_unfinished_work(&self) -> bool {
+        self.state_entries().any(StateEntry::is_unfinished)
+            || self.disks().any(|disk| self.has_disk_job(disk.name()))
+    }
+
+    fn has_disk_job(&self, name: &ResourceName) -> bool {
+        let holders = self.hosts.iter().filter(|on| on.disk(name).is_some());
+        holders
+            .filter_map(|on| self.fleet?.inventory_of(on.host))
+            .any(|inventory| inventory.has_unfinished_job(name))
+    }
+}
