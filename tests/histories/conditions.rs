@@ -17,6 +17,14 @@ pub fn holds(game: &Game<'_>, condition: &str, host: &str, context: [&str; 2]) -
     for name in DOMUS {
         pattern = pattern.replace(name, "it");
     }
+    if condition == "all these disks have been replaced" {
+        return Some(game.truth(|fleet| {
+            let words = context[0].split(' ');
+            words
+                .filter_map(|name| fleet.replica(host, name))
+                .all(|it| it.blank)
+        }));
+    }
     let domus = &game.site.domus;
     let mut texts = [condition].into_iter().chain(context);
     let domu = texts.find_map(|text| domus.iter().find(|domu| text.contains(domu.name)));
@@ -65,7 +73,6 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "it should run on a good disk meanwhile"
         | "its home is here"
         | "HOST is to be its home"
-        | "all these disks have been replaced"
         | "its logical volume is gone"
         | "their logical volumes are gone"
         | "no guest needs it"

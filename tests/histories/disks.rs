@@ -54,9 +54,16 @@ pub fn replace_all(game: &mut Game<'_>) -> Verdict {
             if !game.is_on(typed_on) {
                 continue;
             }
-            game.play(format!("replace disk {host} {}", domu.name))?;
+            for each in &game.site.domus {
+                if each.hosts.contains(host)
+                    && game.truth(|fleet| truth::has_failed_disk(fleet, each, host))
+                {
+                    game.play(format!("replace disk {host} {}", each.name))?;
+                }
+            }
             let status = game.run(typed_on, "xen-migrate status --fleet")?;
             operator::follow_only(game, &status, "the disk has been replaced")?;
+            operator::follow_only(game, &status, "all these disks have been replaced")?;
             // Lost connections come first, also one between its two peers, and the advice about
             // the disk after them.
             let is_connected = game.truth(|fleet| {

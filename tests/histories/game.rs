@@ -326,7 +326,8 @@ impl<'a> Game<'a> {
     pub fn forget_past_risks(&mut self) {
         for domu in &self.site.domus {
             let is_sound = |fleet: &Fleet| {
-                truth::runs_on(fleet, domu).is_some()
+                // A dead host may still have the writes that were given up.
+                truth::runs_on(fleet, domu).is_some_and(|host| !truth::is_behind(fleet, domu, host))
                     && !truth::has_split_brain(fleet, domu)
                     && !truth::runs_without_disks(fleet, domu)
             };

@@ -30,6 +30,10 @@ pub fn move_without(
     let mut members = domu.members().into_iter();
     let third = members.find(|host| ![from, to].contains(host));
     let third = third.expect("it has three hosts");
+    // Only the third disk shows that the marks of a cancelled resync are harmless.
+    if game.truth(|fleet| truth::has_marks(fleet, domu, from, to)) {
+        game.run(from, &format!("xen-migrate recover {}", domu.name))?;
+    }
     match absence {
         Absence::Off => game.play(format!("power off {third}"))?,
         Absence::CutOff => {

@@ -207,6 +207,14 @@ pub fn are_split(fleet: &Fleet, domu: &Domu, a: &str, b: &str) -> bool {
     possible_resources(domu).iter().any(is_split)
 }
 
+/// Whether a host has blocks of the domU marked as out of sync with a peer.
+pub fn has_marks(fleet: &Fleet, domu: &Domu, host: &str, peer: &str) -> bool {
+    let link = fleet
+        .replica(host, domu.name)
+        .and_then(|it| it.peers.get(peer));
+    link.is_some_and(|it| it.out_of_sync() > 0)
+}
+
 /// Whether another host has data of the domU that this one lacks.
 pub fn is_behind(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
     let last_write = fleet.acknowledged.get(domu.name).copied().unwrap_or(0);

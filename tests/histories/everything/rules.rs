@@ -38,7 +38,7 @@ pub fn judge(world: &mut World) {
     judge_advice(&mut copy, &status);
     if status.code == 0 && world.trial_deaths < MOST_TRIAL_DEATHS && world.dice.one_in(2) {
         world.trial_deaths += 1;
-        let _ = any_host_may_die(&mut copy);
+        let _ = any_host_may_die(&mut copy, host);
     }
     world.take_results_of(copy);
 }
@@ -55,10 +55,12 @@ pub fn judge_advice(world: &mut World, ran: &Ran) {
     world.note(advice::judge(&world.hosts.lab, ran, &advice));
 }
 
-/// `status --fleet` is OK. So a host dies, and all guests that worked must work again.
-fn any_host_may_die(world: &mut World) -> Result<(), Ended> {
+/// `status --fleet` is OK on `reader`. So a host dies, and all guests of that fleet that worked must
+/// work again. A move can split the hosts into two fleets.
+fn any_host_may_die(world: &mut World, reader: &str) -> Result<(), Ended> {
     let mut guests = world.guests();
     guests.retain(|guest| world.truth(|fleet| truth::works(fleet, guest)));
+    guests.retain(|guest| world.truth(|fleet| truth::is_in_fleet_of(fleet, reader, guest)));
     let busy = world.hosts_where(|fleet, host| !fleet.host(host).domains.is_empty());
     let victim = world
         .dice
@@ -226,7 +228,7 @@ pub fn advice_leads_to_ok(world: &mut World) -> Result<(), Ended> {
         if status.code == 0 {
             world.count("judged: OK at the end");
             world.note(alarms::judge(&world.hosts.lab));
-            return any_host_may_die(world);
+            return any_host_may_die(world, &status.host);
         }
         let problem = first_problem(&status);
         let is_stuck = problems.iter().filter(|it| **it == problem).count() >= 2;

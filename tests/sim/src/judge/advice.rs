@@ -85,7 +85,8 @@ pub fn split<'a>(line: &'a str, here: &'a str) -> Option<(&'a str, &'a str, &'a 
 
 fn is_simulated(command: &str) -> bool {
     let program = command.split(' ').next().unwrap_or_default();
-    PROGRAMS.contains(&program) && !command.contains(['|', '>', '$'])
+    let is_known = PROGRAMS.contains(&program) || command == "systemctl start pacemaker";
+    is_known && !command.contains(['|', '>', '$'])
 }
 
 /// Types the commands, and agrees to their questions. It ends at the first that is refused.

@@ -65,6 +65,7 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         ) => gladly_if(fleet.resources.iter().all(truth::is_replicated)),
         (
             "it was not paused on purpose"
+            | "it was not stopped on purpose"
             | "its memory need not be examined"
             | "its console is of no more use"
             | "it has, or you are unsure"
@@ -73,6 +74,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             | "the work is done",
             _,
         ) => Answer::Gladly,
+        ("the newer data cannot be rescued", _) if has_lost_last_write(fleet, command) => {
+            Answer::Gladly
+        }
         (
             "it should be off"
             | "it is no longer wanted"
@@ -131,6 +135,17 @@ fn gladly_if(is_possible: bool) -> Answer {
     } else {
         Answer::No
     }
+}
+
+/// The command names a guest whose last write is on none of its present hosts.
+fn has_lost_last_write(fleet: &Fleet, command: &str) -> bool {
+    let mut guests = command
+        .split(' ')
+        .filter(|it| fleet.guests.contains_key(*it));
+    guests.any(|guest| {
+        let mut hosts = truth::holders(fleet, guest).into_iter();
+        !hosts.any(|host| truth::has_last_write(fleet, guest, host))
+    })
 }
 
 /// The command names a guest that has run. A living host has its disks, no other guest has taken

@@ -136,20 +136,31 @@ pub fn holders<'a>(fleet: &'a Fleet, guest: &str) -> BTreeSet<&'a str> {
     resources.into_iter().flat_map(hosts_of).collect()
 }
 
-/// Whether a host has a disk of the guest, or finds a host with one by asking from peer to peer.
-pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
-    let mut asked = vec![host];
+/// This host, and those that its files lead to from peer to peer, by way of hosts that `count`.
+fn linked_hosts<'a>(fleet: &'a Fleet, host: &'a str, count: impl Fn(&str) -> bool) -> Vec<&'a str> {
+    let mut hosts = vec![host];
     let mut next = 0;
-    while let Some(&known) = asked.get(next) {
+    while let Some(&known) = hosts.get(next) {
         next += 1;
         for resource in fleet.resources.iter().filter(|it| it.is_in_file_of(known)) {
             for peer in resource.hosts_in_file_of(known) {
-                if !asked.contains(&peer.as_str()) && can_ask(fleet, host, peer) {
-                    asked.push(peer);
+                if !hosts.contains(&peer.as_str()) && count(peer) {
+                    hosts.push(peer);
                 }
             }
         }
     }
+    hosts
+}
+
+pub fn is_in_fleet_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
+    let hosts = linked_hosts(fleet, host, |_| true);
+    holders(fleet, guest).iter().any(|it| hosts.contains(it))
+}
+
+/// Whether a host has a disk of the guest, or finds a host with one by asking from peer to peer.
+pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
+    let mut asked = linked_hosts(fleet, host, |peer| can_ask(fleet, host, peer));
     if has_unasked_primary(fleet, guest, &asked) {
         return false;
     }

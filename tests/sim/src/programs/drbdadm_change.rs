@@ -462,6 +462,11 @@ fn connect(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Target
     let Some(replica) = f.replica(host, name).cloned() else {
         return Printed::default();
     };
+    // DRBD 8 keeps no address without a connection, and drbdadm passes those of the file.
+    let mut links = replica.peers.values();
+    if !v9 && replica.up && links.all(|link| link.state == Connection::StandAlone) {
+        f.learn_peers(host, name);
+    }
     let discard = arguments.options.contains(&"--discard-my-data");
     let mut printed = Printed::default();
     for peer in peers_of(f, host, target) {
