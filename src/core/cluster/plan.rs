@@ -125,7 +125,10 @@ impl ClusterFacts {
             let text = msg!(
                 "A watchdog needs three hosts, or --qdevice: of two alone, the survivor would reset itself too."
             );
-            return Err(vec![text.into()]);
+            return Err(vec![Note::new(
+                text,
+                had_watchdog.then(Advice::give_up_watchdogs),
+            )]);
         }
 
         let mut obstacles = self.obstacles_of_software(has_watchdog);

@@ -46,7 +46,10 @@ impl Fleet {
         let mut add = |subject: Subject, mut note: Note| {
             for advice in &mut note.advice {
                 *advice = advice.as_seen_from(&self.here.host);
-                if *advice == OwnCommand::SetupCluster.as_fix() {
+                let is_setup = advice.command() == OwnCommand::SetupCluster.as_fix().command();
+                if is_setup && self.has_too_few_hosts_for_watchdogs() {
+                    *advice = Advice::give_up_watchdogs();
+                } else if *advice == OwnCommand::SetupCluster.as_fix() {
                     *advice = self.once_all_answer(advice.clone());
                 }
             }
@@ -74,6 +77,23 @@ impl Fleet {
             add(subject, note);
         }
         problems
+    }
+
+    /// Moves have left disks on only two members, so the next set-up drops the others.
+    fn has_too_few_hosts_for_watchdogs(&self) -> bool {
+        let inventories = self.inventories();
+        let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
+        let with_disks = inventories.iter().filter(|it| !it.configured.is_empty());
+        self.cluster_reports().iter().any(|(_, report)| {
+            let named = report
+                .members
+                .iter()
+                .filter(|host| resources.iter().any(|it| it.has_host(host)));
+            report.has_watchdog
+                && report.members.len() > 2
+                && named.count() == 2
+                && with_disks.clone().count() == 2
+        })
     }
 
     /// The members whose part could not be seen. One without a vote is named for that.

@@ -95,7 +95,12 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         // The work on a disk needs all its hosts.
         ("it can go on" | "it was interrupted" | "HOST is up", _) => truth::is_whole(fleet).into(),
         ("it should run on HOST", _) => gladly_if(truth::is_healthy(fleet)),
-        ("HOST is to be its standby" | "it is retired", _) => gladly_if(truth::is_whole(fleet)),
+        (
+            "HOST is to be its standby"
+            | "it is retired"
+            | "the two hosts with disks are to go on alone, without watchdogs",
+            _,
+        ) => gladly_if(truth::is_whole(fleet)),
         ("you no longer need it", _) => {
             gladly_if(command.starts_with("lvremove") || truth::is_whole(fleet))
         }
