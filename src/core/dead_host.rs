@@ -47,7 +47,7 @@ pub struct DeadHost {
 ///
 /// DRBD keeps the role in the lowest bit of a UUID. That `ROLE_BIT` is cleared in these, and in
 /// every UUID that is compared with them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BitmapUuids(pub(super) Vec<u64>);
 
 impl BitmapUuids {

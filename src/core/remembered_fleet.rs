@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::core::advice::Advice;
+use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::file_error::printable;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::notes::StopMark;
@@ -47,9 +48,10 @@ struct RememberedHost {
     /// The domUs that it wanted running, and did not have. Releases before 0.7.0 drop this.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     down: Vec<DomuName>,
-    /// The hosts that count as dead there. They drop this too.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    dead: Vec<HostName>,
+    /// The hosts that count as dead there, with the generations at which their disks parted. They
+    /// drop this too.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    dead: BTreeMap<HostName, BTreeMap<ResourceName, BitmapUuids>>,
 }
 
 /// Which guest a host means by a name that another guest has too.
@@ -125,7 +127,11 @@ impl RememberedFleet {
         }
     }
 
-    pub(crate) fn note_dead(&mut self, host: &HostName, dead: Vec<HostName>) {
+    pub(crate) fn note_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
+        let dead = declarations
+            .iter()
+            .map(|it| (it.host.clone(), it.disks.clone()))
+            .collect();
         let record = self.0.entry(host.clone()).or_default();
         if record.dead != dead {
             record.serial = record.serial.saturating_add(1);
@@ -133,10 +139,18 @@ impl RememberedFleet {
         }
     }
 
-    /// The serial of the host's record, if it has gone on without `other` by that record.
-    pub(crate) fn serial_if_without(&self, host: &HostName, other: &HostName) -> Option<u32> {
-        let records = self.records_of(host).filter(|it| has_host(&it.dead, other));
-        records.map(|record| record.serial).max()
+    /// The serial of the dead host's record, if by that record it has called `us` dead too. Both
+    /// must have parted at the same generation: otherwise they have been connected in between.
+    pub(crate) fn serial_if_mutual(&self, dead: &DeadHost, us: &HostName) -> Option<u32> {
+        let is_mutual = |record: &&RememberedHost| {
+            let about_us = record.dead.iter().filter(|(host, _)| host.same_host(us));
+            let mut disks = about_us.flat_map(|(_, disks)| disks);
+            disks.any(|(name, uuids)| dead.disks.get(name) == Some(uuids))
+        };
+        self.records_of(&dead.host)
+            .filter(is_mutual)
+            .map(|record| record.serial)
+            .max()
     }
 
     pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {

@@ -81,7 +81,7 @@ pub(super) fn save_declaration(
             reason: context.reason.unwrap_or_default().to_string(),
             disks: covered,
             domus: declaration.domus.clone(),
-            overruled_record: remembered_fleet::read(system).serial_if_without(host, us),
+            overruled_record: None,
         };
         // The cluster may know of the death only from the operator, whose word stays on record.
         if declaration.is_unattended
@@ -92,10 +92,10 @@ pub(super) fn save_declaration(
             dead = DeadHost {
                 disks: dead.disks,
                 domus: dead.domus,
-                overruled_record: dead.overruled_record,
                 ..earlier
             };
         }
+        dead.overruled_record = remembered_fleet::read(system).serial_if_mutual(&dead, us);
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
         let is_in_cluster =
             declaration.is_unattended || cluster_status::our_config(system).is_some();

@@ -181,8 +181,7 @@ impl<'a> SeenHost<'a> {
         remembered.note(self.host, self.peers.to_vec(), domus_to_miss(&self));
         remembered.note_down(self.host, wanted_domus(&self));
         remembered.note_starts(self.host, self.marks);
-        let dead = self.dead_hosts.iter().map(|it| it.host.clone());
-        remembered.note_dead(self.host, dead.collect());
+        remembered.note_dead(self.host, self.dead_hosts);
         remembered.note_maintenance(self.host, self.maintenance);
     }
 }

@@ -4,7 +4,8 @@
 use super::{ConfigSummary, HostProblem, Inventory, domu_of};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::drbd::links::links;
+use crate::core::drbd::{Disk, ResourceConfig, Role};
 use crate::core::former_replica::{FormerReplica, MoveNews, was_replaced};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
@@ -27,20 +28,23 @@ impl Inventory {
     /// Whether a move has taken the disk from `former`, and this host has its data. Old data is
     /// better than a new replica that was never filled.
     pub(crate) fn has_replaced(&self, former: &Inventory, name: &ResourceName) -> bool {
-        let is_filled = |it: &Replica| {
-            it.volumes
-                .iter()
-                .all(|volume| volume.disk != Disk::Inconsistent)
+        let (replica, configured) = (self.replica(name), self.resource_config(name));
+        let has_turned_away = match replica {
+            Some(replica) => {
+                let links = links(replica, configured);
+                !links.is_empty() && !links.iter().any(|link| link.may_lead_to(&former.host))
+            }
+            None => configured.is_some_and(|it| !it.may_have_host(&former.host)),
         };
-        was_replaced(
-            name,
-            &former.host,
-            &former.former_replicas,
-            &self.former_replicas,
-        ) && self
-            .resource_config(name)
-            .is_some_and(|it| !it.may_have_host(&former.host))
-            && self.replica(name).is_none_or(is_filled)
+        let mut volumes = replica.into_iter().flat_map(|it| &it.volumes);
+        has_turned_away
+            && volumes.all(|volume| volume.disk != Disk::Inconsistent)
+            && was_replaced(
+                name,
+                &former.host,
+                &former.former_replicas,
+                &self.former_replicas,
+            )
     }
 
     /// Whether a move has taken this disk from the host, or has yet to bring it there.

@@ -43,7 +43,7 @@ pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Re
             Some(known) => {
                 (known.since, known.declared_by, known.reason) =
                     (new.since, new.declared_by, new.reason);
-                known.overruled_record = new.overruled_record;
+                known.overruled_record = known.overruled_record.max(new.overruled_record);
                 known.disks.extend(new.disks);
                 known.domus = unique([&known.domus[..], &new.domus].concat());
             }

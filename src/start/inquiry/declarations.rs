@@ -25,7 +25,7 @@ impl StartInquiry {
             let fleet = self
                 .fleet
                 .get_or_insert_with(|| namesakes::catch_up(system, host_state, &mut self.peers));
-            if fleet.serial_if_without(&dead.host, &host_state.host) > dead.overruled_record {
+            if fleet.serial_if_mutual(&dead, &host_state.host) > dead.overruled_record {
                 signs_of_life::record(system, &dead.host, "it has called this host dead since");
             }
         }
