@@ -28,6 +28,9 @@ pub(crate) struct DiskJob {
     /// this key.
     #[serde(default)]
     pub is_watched: bool,
+    /// What `--size +…` has asked for. `command` has the whole size, so it can be repeated safely.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grows_by: Option<Size>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

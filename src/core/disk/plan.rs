@@ -341,7 +341,15 @@ impl<'a> DiskPlanner<'a> {
         check_layout(disk, self.survey).map_err(refusal)?;
         check_hosts_answer(&job, self.survey)?;
         let size = grow::size_with(disk, more, self.survey).map_err(refusal)?;
-        self.job_to_grow(disk, size)
+        Ok(self.job_to_grow(disk, size)?.map(|job| DiskJob {
+            command: format!(
+                "xen-migrate disk grow {} --size {}",
+                disk.name,
+                size.exactly()
+            ),
+            grows_by: Some(more),
+            ..job
+        }))
     }
 
     fn job_to_move(
@@ -440,6 +448,7 @@ impl<'a> DiskPlanner<'a> {
             former_replicas: Vec::new(),
             work,
             is_watched: true,
+            grows_by: None,
         }
     }
 

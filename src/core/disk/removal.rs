@@ -45,6 +45,7 @@ impl Removal {
             former_replicas: Vec::new(),
             work: DiskWork::Add(nothing),
             is_watched: true,
+            grows_by: None,
         };
         Removal {
             headline,

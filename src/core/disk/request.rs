@@ -55,7 +55,7 @@ impl DiskRequest {
                     && hosts.iter().all(|host| job.site(host).is_some())
             }
             (DiskWish::Grow(size), DiskWork::Grow(begun)) => size == begun,
-            (DiskWish::GrowBy(_), DiskWork::Grow(_)) => self.command == job.command,
+            (DiskWish::GrowBy(more), DiskWork::Grow(_)) => job.grows_by == Some(*more),
             (DiskWish::Move { from, to, .. }, DiskWork::Move(begun)) => {
                 let has_same_target = to.as_ref().is_none_or(|to| to.same_host(&begun.to));
                 from.same_host(&begun.from.host) && (has_same_target || begun.is_cleanup)
