@@ -109,9 +109,14 @@ impl Advice {
             [only] => (msg!("its logical volume is gone"), only.as_str()),
             _ => (msg!("their logical volumes are gone"), "ALL"),
         };
+        OwnCommand::RebuildDisk(disk, host).as_fix_if(condition)
+    }
+
+    /// For a `disk move` that gives up a copy which may be the newest.
+    pub(crate) fn accept_old_data(command: &str, host: &HostName) -> Advice {
         Advice::If(
-            condition,
-            format!("xen-migrate disk rebuild {disk} --on {host}"),
+            msg!("what only {} has may be lost", host),
+            format!("{command} --accept-old-data"),
         )
     }
 

@@ -3,6 +3,7 @@
 //! The `Display` of [`OwnCommand`] has the exact words of each.
 
 use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::size::Size;
 use std::fmt;
 
 /// The value of `--reason` in printed commands, for the operator to replace.
@@ -44,6 +45,9 @@ pub(crate) enum OwnCommand<'a> {
         from: &'a HostName,
         to: Option<&'a HostName>,
     },
+    GrowDisk(&'a ResourceName, Size),
+    /// The name is that of a disk, or `ALL`.
+    RebuildDisk(&'a str, &'a HostName),
     CancelDiskJob(&'a ResourceName),
     RemoveDisk(&'a ResourceName),
 
@@ -134,6 +138,12 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::MoveDisk { name, from, to } => {
                 write!(f, "xen-migrate disk move {name} --from {from}")?;
                 write_each(f, "--to", to.as_slice())
+            }
+            OwnCommand::GrowDisk(name, size) => {
+                write!(f, "xen-migrate disk grow {name} --size {}", size.exactly())
+            }
+            OwnCommand::RebuildDisk(name, host) => {
+                write!(f, "xen-migrate disk rebuild {name} --on {host}")
             }
             OwnCommand::CancelDiskJob(name) => write!(f, "xen-migrate disk cancel {name}"),
             OwnCommand::RemoveDisk(name) => write!(f, "xen-migrate disk remove {name}"),

@@ -4,7 +4,7 @@
 //! So it is told, or reads it in the answer of a current host, and saves a record about itself.
 //! That waits until the new replica is filled: before, the old copy may be the last whole one.
 
-use crate::core::advice::Note;
+use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig};
@@ -126,6 +126,11 @@ impl FormerReplica {
             from: &self.host,
             to: None,
         }
+    }
+
+    /// The advice for an old copy that has writes which the others lack.
+    pub(crate) fn cleanup_with_loss(&self) -> Advice {
+        Advice::accept_old_data(&self.cleanup().to_string(), &self.host)
     }
 
     /// For the record of a host about itself.

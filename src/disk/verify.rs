@@ -33,8 +33,8 @@ pub(super) fn watch(system: &dyn System, job: &DiskJob, is_owed: bool) -> Result
         return Ok(());
     };
     // The job's own command may add to the size.
-    let (resource, size) = (&job.resource, size.exactly());
-    let command = format!("xen-migrate disk grow {resource} --size {size}");
+    let resource = &job.resource;
+    let command = OwnCommand::GrowDisk(resource, *size).to_string();
     growing_disks::save(system, resource, site.volumes[0].minor, command, is_owed)
 }
 

@@ -160,7 +160,7 @@ fn take_back_move(
         // Only the job tells that the old volumes may be the last whole copy.
         permit(job, from, survey)
             .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
-        let rebuild = format!("xen-migrate disk rebuild {resource} --on {from}");
+        let rebuild = OwnCommand::RebuildDisk(resource.as_str(), from).to_string();
         removal.advice.push(Advice::Then(rebuild));
         removal.headline = msg!(
             "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",

@@ -88,10 +88,10 @@ fn check_gets_no_more(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), 
         smallest
     );
     let earlier = survey.jobs().into_iter().find(|it| it.name() == job.name());
-    let whole = Size(smallest.0 / 100 * 98 / MIB * MIB).exactly();
+    let whole = Size(smallest.0 / 100 * 98 / MIB * MIB);
     let command = match earlier {
         Some(earlier) => earlier.command.clone(),
-        None => format!("xen-migrate disk grow {} --size {whole}", job.resource),
+        None => OwnCommand::GrowDisk(&job.resource, whole).to_string(),
     };
     Err(Note::new(
         what,

@@ -75,11 +75,7 @@ impl<'a> DiskCopy<'a> {
                 host
             ),
         };
-        let consent = Advice::If(
-            msg!("what only {} has may be lost", host),
-            format!("{command} --accept-old-data"),
-        );
-        Note::new(what, [consent])
+        Note::new(what, [Advice::accept_old_data(command, host)])
     }
 }
 

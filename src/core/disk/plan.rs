@@ -342,11 +342,7 @@ impl<'a> DiskPlanner<'a> {
         check_hosts_answer(&job, self.survey)?;
         let size = grow::size_with(disk, more, self.survey).map_err(refusal)?;
         Ok(self.job_to_grow(disk, size)?.map(|job| DiskJob {
-            command: format!(
-                "xen-migrate disk grow {} --size {}",
-                disk.name,
-                size.exactly()
-            ),
+            command: OwnCommand::GrowDisk(&disk.name, size).to_string(),
             grows_by: Some(more),
             ..job
         }))

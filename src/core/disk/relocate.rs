@@ -350,10 +350,8 @@ pub(super) fn check_has_moved(
     advice.push(Advice::Do(msg!(
         "Correct the table, and run drbdadm adjust on the hosts that keep their replicas."
     )));
-    advice.push(Advice::Then(format!(
-        "xen-migrate disk rebuild {resource} --on {}",
-        to.host
-    )));
+    let rebuild = OwnCommand::RebuildDisk(resource.as_str(), &to.host);
+    advice.push(Advice::Then(rebuild.to_string()));
     Err(Note::new(what, advice))
 }
 

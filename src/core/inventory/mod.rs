@@ -461,11 +461,7 @@ impl HostProblem {
                 "{}; a failover has written to it, and the others lack those writes",
                 note.what
             );
-            let consent = msg!("what only {} has may be lost", record.host);
-            note.advice = vec![Advice::If(
-                consent,
-                format!("{} --accept-old-data", record.cleanup()),
-            )];
+            note.advice = vec![record.cleanup_with_loss()];
         }
         HostProblem::new(note.what, note.advice.pop())
     }
