@@ -232,7 +232,8 @@ pub fn advice_leads_to_ok(world: &mut World) -> Result<(), Ended> {
         }
         let problem = first_problem(&status);
         let is_stuck = problems.iter().filter(|it| **it == problem).count() >= 2;
-        if is_stuck && !world.truth(truth::is_healthy) {
+        let is_guest_down = !world.truth(truth::missing_guests).is_empty();
+        if is_stuck && !is_guest_down && !world.truth(truth::is_healthy) {
             break;
         }
         problems.push(problem);

@@ -5,7 +5,7 @@ use super::{copies, truth};
 use crate::Fleet;
 use crate::model::sync::Comparison;
 use crate::model::{Replica, Resource};
-use xen_drbd::core::drbd::Connection;
+use xen_drbd::core::drbd::{Connection, Role};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
@@ -50,7 +50,8 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         return holds.into();
     }
     let host = named.first().copied().unwrap_or(here);
-    let resource = command.split(' ').find_map(|word| {
+    let mut words = advice.commands.iter().flat_map(|(_, it)| it.split(' '));
+    let resource = words.find_map(|word| {
         let name = word.split(':').next()?;
         fleet.resource(name).filter(|it| it.on.contains_key(host))
     });
@@ -93,7 +94,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             (has_left && truth::is_whole(fleet)).into()
         }
         // The work on a disk needs all its hosts.
-        ("it can go on" | "it was interrupted" | "HOST is up", _) => truth::is_whole(fleet).into(),
+        ("it can go on" | "it was interrupted" | "HOST is up" | "all its hosts are up", _) => {
+            truth::is_whole(fleet).into()
+        }
         ("it should run on HOST", _) => gladly_if(truth::is_healthy(fleet)),
         (
             "HOST is to be its standby"
@@ -117,6 +120,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             hosts.all(|host| host.outlets_off.is_empty()).into()
         }
         ("the disk has been replaced", Some(resource)) => resource.on[host].blank.into(),
+        ("the disk of HOST is sound", Some(resource)) => {
+            (resource.on[host].role == Role::Primary && truth::is_whole(fleet)).into()
+        }
         ("HOST is StandAlone", Some(resource)) => {
             let replica = &resource.on[host];
             let mut links = replica.peers.values();
