@@ -125,10 +125,14 @@ impl ClusterFacts {
             let text = msg!(
                 "A watchdog needs three hosts, or --qdevice: of two alone, the survivor would reset itself too."
             );
-            return Err(vec![Note::new(
-                text,
-                had_watchdog.then(Advice::give_up_watchdogs),
-            )]);
+            // A third member has to leave first.
+            let mut obstacles = self.retired_but_online();
+            let can_go_on = had_watchdog && obstacles.is_empty();
+            obstacles.insert(
+                0,
+                Note::new(text, can_go_on.then(Advice::give_up_watchdogs)),
+            );
+            return Err(obstacles);
         }
 
         let mut obstacles = self.obstacles_of_software(has_watchdog);

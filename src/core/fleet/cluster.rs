@@ -84,12 +84,18 @@ impl Fleet {
         let inventories = self.inventories();
         let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
         let with_disks = inventories.iter().filter(|it| !it.configured.is_empty());
+        // A silent member may have disks with another silent one.
+        let is_known = |host: &HostName| {
+            let mut former = inventories.iter().flat_map(|it| &it.former_replicas);
+            self.has_answered(host) || former.any(|it| it.host.same_host(host))
+        };
         self.cluster_reports().iter().any(|(_, report)| {
             let named = report
                 .members
                 .iter()
                 .filter(|host| resources.iter().any(|it| it.has_host(host)));
             report.has_watchdog
+                && report.members.iter().all(is_known)
                 && report.members.len() > 2
                 && named.count() == 2
                 && with_disks.clone().count() == 2
@@ -122,7 +128,11 @@ impl Fleet {
             let is_in_doubt = is_silent || !status.is_watching(name);
             if is_in_doubt && !self.has_answered(name) && !has_host(&without_vote, name) {
                 let what = msg!("cannot check whether {} could take over a domU", name);
-                problems.push((Subject::Cluster, what.into()));
+                // A set-up was interrupted after it had taken the host out of corosync.conf.
+                let mut reports = self.cluster_reports().into_iter();
+                let is_dropped = reports.any(|(_, it)| !has_host(&it.members, name));
+                let advice = is_dropped.then(|| OwnCommand::SetupCluster.as_fix());
+                problems.push((Subject::Cluster, Note::new(what, advice)));
             }
         }
         problems
