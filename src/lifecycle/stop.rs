@@ -137,6 +137,9 @@ pub(super) fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> O
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
         Decision::Wait(why) => Some(why),
+        Decision::LeftAlone(why) if !why.is_healthy && !why.is_stopped_on_purpose => {
+            Some(why.evidence)
+        }
         _ => None,
     }
 }

@@ -77,8 +77,9 @@ impl Problem {
             Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
             Problem::MayRunTwice(peer) | Problem::ProbablyRunningTwice(peer) => peer.host.as_ref(),
             Problem::StandAloneAfterMigration => Some(&on.state_entry?.host),
-            Problem::StandAlone => match on.table_hosts {
-                Some([standby]) if on.disks.iter().all(has_one_peer) => Some(standby),
+            Problem::StandAlone => match (on.state_entry, on.table_hosts) {
+                (Some(entry), _) => Some(&entry.host),
+                (_, Some([standby])) if on.disks.iter().all(has_one_peer) => Some(standby),
                 _ => on.links().find(|link| link.is_standalone())?.host(),
             },
             _ => None,

@@ -23,7 +23,6 @@ pub(crate) mod settings;
 
 use crate::core::advice::{Advice, Note};
 use crate::core::batch::deadline::MigrationSpeeds;
-use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::file_error::Fault;
 use crate::core::fleet::Fleet;
@@ -210,12 +209,12 @@ impl Finding {
     }
 
     /// The warning for a StandAlone resource that the checks of the domUs do not cover.
-    pub(crate) fn of_stray_replica(about: impl Into<Subject>, what: Message) -> Finding {
-        Finding::warning(
-            about,
-            "drbd",
-            Note::new(what, [OwnCommand::RecoverAll.as_fix()]),
-        )
+    pub(crate) fn of_stray_replica(
+        about: impl Into<Subject>,
+        what: Message,
+        recover: &Advice,
+    ) -> Finding {
+        Finding::warning(about, "drbd", Note::new(what, [recover.clone()]))
     }
 
     /// Whether the cluster would fail over now. There is no finding without one.

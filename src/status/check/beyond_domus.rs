@@ -7,7 +7,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::snapshots::snapshots_in;
+use crate::core::advice::Advice;
 use crate::core::batch::planner::PlanRules;
+use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::drbd::Replica;
 use crate::core::drbd::links::DrbdLink;
@@ -44,7 +46,11 @@ pub(super) fn findings(
     let managed = fleet::known_domus(context, &host_state);
     let unmanaged = fleet::unmanaged_domains(context.system, &host_state, &managed);
     found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
-    found.extend(stray_replicas(context, host_state, checked)?);
+    let mut recover = OwnCommand::RecoverAll.as_fix();
+    if let Some(fleet) = whole_fleet {
+        recover = fleet.once_all_answer(recover);
+    }
+    found.extend(stray_replicas(context, host_state, checked, &recover)?);
     Ok(found)
 }
 
@@ -124,6 +130,7 @@ fn stray_replicas(
     context: Context<'_>,
     host_state: HostState,
     checked: &[DomuName],
+    recover: &Advice,
 ) -> CommandResult<Vec<Finding>> {
     if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
         return Ok(Vec::new());
@@ -132,14 +139,18 @@ fn stray_replicas(
     let mut found = Vec::new();
     // The replicas that belong to no domU that `status` would list here.
     for problem in status.stray_replica_problems(context.system) {
-        found.push(Finding::of_stray_replica(Subject::Drbd, problem.what));
+        found.push(Finding::of_stray_replica(
+            Subject::Drbd,
+            problem.what,
+            recover,
+        ));
     }
     // Those of the domUs that `status` would list, but `check` has left out.
     for domu in status.domus() {
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
         if is_disconnected && !checked.contains(&domu.name) {
             let what = msg!("DRBD is StandAlone, probably a split brain");
-            found.push(Finding::of_stray_replica(&domu.name, what));
+            found.push(Finding::of_stray_replica(&domu.name, what, recover));
         }
     }
     Ok(found)
