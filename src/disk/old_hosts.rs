@@ -11,8 +11,7 @@ use crate::system::System;
 fn record_of_move(job: &DiskJob, from: &HostName) -> FormerReplica {
     let number = last_move_number(&job.former_replicas, &job.resource) + 1;
     let mut earlier = job.former_replicas.iter();
-    let is_cleanup = matches!(&job.work, DiskWork::Move(it) if it.is_cleanup);
-    let earlier = earlier.find(|it| is_cleanup && it.host.same_host(from));
+    let earlier = earlier.find(|it| job.is_cleanup() && it.host.same_host(from));
     FormerReplica {
         is_retired: earlier.is_some_and(|it| it.is_retired),
         may_be_newer: job.accepts_old_data() || earlier.is_some_and(|it| it.may_be_newer),

@@ -6,7 +6,7 @@ use crate::core::command::OwnCommand;
 use crate::core::disk::alike::remarks;
 use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview, without_config_on};
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::survey::Survey;
@@ -89,6 +89,21 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
     }
 }
 
+pub(super) fn line_about_config((host, step): &DiskTask) -> Option<Message> {
+    match step {
+        DiskStep::WriteRecord(_, MoveWrite::SetAside(path)) => {
+            Some(msg!("{}: remove {}", host, path))
+        }
+        DiskStep::WriteRecord(_, MoveWrite::Config { path, replaces, .. }) => {
+            Some(match replaces {
+                Some(old) => msg!("{}: move {} to {}", host, old, path),
+                None => msg!("{}: create {}", host, path),
+            })
+        }
+        _ => None,
+    }
+}
+
 fn lines_about_domu(preview: &DomuPreview<'_>, from: &HostName) -> Vec<Message> {
     let domu = preview.domu;
     let mut lines = Vec::new();
@@ -97,22 +112,13 @@ fn lines_about_domu(preview: &DomuPreview<'_>, from: &HostName) -> Vec<Message> 
         (Ok(_), Some(home)) => lines.push(msg!("{} becomes the home of {}.", home, domu)),
         (Ok(_), None) => {}
     }
-    for (host, step) in preview.tasks.iter().flatten() {
+    for task @ (host, step) in preview.tasks.iter().flatten() {
         match step {
             DiskStep::WriteTable(_) if host == from => {
                 lines.push(msg!("{}: remove the entry of {}", host, domu))
             }
             DiskStep::WriteTable(_) => lines.push(msg!("{}: add the entry of {}", host, domu)),
-            DiskStep::WriteRecord(_, MoveWrite::SetAside(path)) => {
-                lines.push(msg!("{}: remove {}", host, path))
-            }
-            DiskStep::WriteRecord(_, MoveWrite::Config { path, replaces, .. }) => {
-                lines.push(match replaces {
-                    Some(old) => msg!("{}: move {} to {}", host, old, path),
-                    None => msg!("{}: create {}", host, path),
-                })
-            }
-            _ => {}
+            _ => lines.extend(line_about_config(task)),
         }
     }
     if !preview.disks_left.is_empty() {

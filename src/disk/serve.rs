@@ -51,6 +51,8 @@ pub(super) enum DiskOrder {
     Save(Vec<DiskJob>),
     /// End these jobs unfinished.
     Forget(Vec<DiskJob>),
+    /// End this job, and remember that for the hosts that miss it. 0.6.0 lacks this.
+    Cancel(Box<DiskJob>),
     Steps(Box<DiskJob>, Vec<DiskStep>),
     /// The steps of `cancel` and `remove`, whose job is not saved.
     TakeOut(Box<DiskJob>, Vec<DiskStep>),
@@ -144,6 +146,12 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         DiskOrder::Save(jobs) => save(system, jobs)?,
         DiskOrder::Forget(jobs) => {
             for job in jobs.iter().filter(|job| is_saved(system, job)) {
+                end_job(system, job)?;
+            }
+        }
+        DiskOrder::Cancel(job) => {
+            if is_saved(system, job) {
+                disk_jobs::note_cancelled(system, (job.id, job.run));
                 end_job(system, job)?;
             }
         }

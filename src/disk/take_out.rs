@@ -5,7 +5,7 @@ use super::serve::DiskOrder;
 use super::{output, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::core::command::OwnCommand;
-use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::removal::{self, Removal};
 use crate::core::disk::{cancel, plan};
@@ -66,13 +66,21 @@ fn carry_out(
     }
     let mut changed: Vec<HostName> = Vec::new();
     for removal in removals {
+        if let Some(job) = &removal.cancelled {
+            tie_loose_ends(hosts, job, &removal.loose_ends)?;
+        }
         for (host, steps) in &removal.steps {
             let order = DiskOrder::TakeOut(Box::new(removal.job.clone()), steps.clone());
             hosts.order(host, &order).map_err(failed)?;
             changed.push(host.clone());
         }
         for (host, job) in &removal.forgotten {
-            let order = DiskOrder::Forget(vec![job.clone()]);
+            let is_current_release = hosts.survey.find(host).is_some_and(|it| it.can_rehearse);
+            let order = if is_current_release && removal.cancelled.is_some() {
+                DiskOrder::Cancel(Box::new(job.clone()))
+            } else {
+                DiskOrder::Forget(vec![job.clone()])
+            };
             hosts.order(host, &order).map_err(failed)?;
             changed.push(host.clone());
         }
@@ -89,9 +97,33 @@ fn carry_out(
     Ok(Exit::Done)
 }
 
+fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> CommandResult<()> {
+    if tasks.is_empty() {
+        return Ok(());
+    }
+    for (host, step) in tasks {
+        let order = DiskOrder::TakeOut(Box::new(job.clone()), vec![step.clone()]);
+        hosts.order(host, &order).map_err(failed)?;
+    }
+    // A former home has given up its configs, and stays the standby.
+    for site in job.staying_sites() {
+        hosts
+            .order(&site.host, &DiskOrder::SendLists)
+            .map_err(failed)?;
+    }
+    Ok(())
+}
+
 fn print_plan(hosts: &DiskHosts<'_>, removal: &Removal) {
     let context = hosts.context;
     context.out(removal.headline.clone());
+    for line in removal
+        .loose_ends
+        .iter()
+        .filter_map(output::line_about_config)
+    {
+        context.out(msg!("  {}", line));
+    }
     for (host, steps) in &removal.steps {
         for step in steps {
             if let DiskStep::LeaveBehind(name) = step {

@@ -251,7 +251,8 @@ pub(super) fn problems<'a>(
             let mut own = there.into_iter().flat_map(|it| &it.former_replicas);
             own.any(|it| it.is_old_copy(&record.resource, &record.host))
         });
-        for problem in inventory.problems.iter().chain(&lost_entries) {
+        let own = inventory.problems_among(&fleet.inventories());
+        for problem in own.iter().chain(&lost_entries) {
             if repeated.iter().any(|it| it.fix == problem.fix) {
                 continue;
             }

@@ -1,5 +1,7 @@
 //! `disk cancel`: gives up an unfinished job, if the disk is in order without the rest of it.
 
+use super::checks::how_to_finish;
+use super::domus::rest_of_home_tasks;
 use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
@@ -28,7 +30,8 @@ pub(crate) fn plan(
         let headline = msg!("Give up for {}: {}", job.resource, job.command);
         let mut removal = Removal::new(headline, &job.resource, job.id);
         if current.contains(&job) {
-            take_back(job, &mut removal, survey).map_err(|why| with_way_on(why, job))?;
+            take_back(job, &mut removal, survey).map_err(|why| with_way_on(why, job, survey))?;
+            removal.cancelled = Some(job.clone());
         }
         for host in survey.hosts.iter().rev() {
             let own = host.jobs.iter();
@@ -48,13 +51,13 @@ pub(crate) fn advice(job: &DiskJob, survey: &Survey) -> Option<Advice> {
     Some(OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")))
 }
 
-fn with_way_on(why: Note, job: &DiskJob) -> Note {
+fn with_way_on(why: Note, job: &DiskJob, survey: &Survey) -> Note {
     let what = msg!(
         "The work on the disk {} cannot be given up: {}",
         job.resource,
         why.what
     );
-    let finish = Advice::If(msg!("it can go on"), job.command.clone());
+    let finish = how_to_finish(job, survey).when(msg!("it can go on"));
     Note::new(what, [finish].into_iter().chain(why.advice))
 }
 
@@ -83,7 +86,15 @@ fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Resul
                 survey.host(&site.host)?;
             }
         }
-        check_is_unused(&job.resource, &job.sites, survey)?;
+        // While a host was away, the others may have cancelled the job, and used the name again.
+        let mut sites = job.sites.clone();
+        sites.retain(|site| {
+            let layout = survey
+                .find(&site.host)
+                .and_then(|it| it.own_layout(&job.resource));
+            layout.is_none_or(|it| job.sites.iter().all(|site| it.has_host(&site.host)))
+        });
+        check_is_unused(&job.resource, &sites, survey)?;
     }
     leave_new_volumes(job, removal, survey)
 }
@@ -141,13 +152,16 @@ fn take_back_move(
             [onward.as_fix_if(msg!("the replica is to go back"))],
         ));
     }
+    removal.loose_ends = rest_of_home_tasks(job, relocation, survey);
+    if !removal.loose_ends.is_empty() {
+        survey.check_domus_are_at_rest(job)?;
+    }
     for host in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
         // The move may have made it so.
-        for domu in job
-            .domus
-            .iter()
-            .filter(|it| host.domu(it).is_some_and(|it| it.is_home()))
-        {
+        for domu in job.domus.iter().filter(|it| {
+            host.domu(it)
+                .is_some_and(|it| it.is_home() || it.own_entry().is_some())
+        }) {
             removal.headline = msg!(
                 "{}\n  {} remains the home of {}.",
                 removal.headline,
@@ -156,10 +170,13 @@ fn take_back_move(
             );
         }
     }
-    if old.is_some_and(|it| it.own_layout(resource).is_none()) {
+    if let Some(old) = old.filter(|it| it.own_layout(resource).is_none()) {
         // Only the job tells that the old volumes may be the last whole copy.
-        permit(job, from, survey)
+        let permit = permit(job, from, survey)
             .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
+        if old.in_kernel.names.contains(resource.as_str()) {
+            removal.loose_ends.push((from.clone(), permit.leave(None)));
+        }
         let rebuild = OwnCommand::RebuildDisk(resource.as_str(), from).to_string();
         removal.advice.push(Advice::Then(rebuild));
         removal.headline = msg!(

@@ -3,6 +3,7 @@
 use super::cancel;
 use super::job::DiskJob;
 use super::plan::check_hosts_answer;
+use super::relocate::{needs_consent, with_valid_consent};
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ResourceLayout, Site};
@@ -142,12 +143,22 @@ pub(crate) fn clashing_job<'a>(
     others.find(|it| it.resource != job.resource && it.site(host).is_some_and(clashes))
 }
 
-pub(super) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
+pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
     let finish = Advice::Fix(job.command.clone());
-    let finish = match check_hosts_answer(job, survey) {
-        Ok(()) => finish,
-        Err(_) => finish.when(msg!("it can go on")),
-    };
+    if check_hosts_answer(job, survey).is_err() {
+        return finish.when(msg!("it can go on"));
+    }
+    let job = with_valid_consent(job, survey);
+    match job.leaving_site() {
+        Some(old) if needs_consent(&job, &old.host, survey) => {
+            Advice::accept_old_data(&job.command, &old.host)
+        }
+        _ => finish,
+    }
+}
+
+pub(super) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
+    let finish = how_to_finish(job, survey);
     Note::new(
         msg!("The work on the disk {} is not finished.", job.resource),
         [finish].into_iter().chain(cancel::advice(job, survey)),

@@ -2,6 +2,7 @@
 
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskTask, Relocation};
+use super::permit::has_given_up;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
@@ -24,23 +25,45 @@ fn move_of<'a>(
     }
     let on = |host: &HostName| survey.find(host)?.domu(domu);
     let former = on(&relocation.from.host);
-    let configs = staying
-        .iter()
-        .chain(&former)
-        .flat_map(|it| &it.records.config);
-    let configs = Vec::from_iter(configs.filter(|it| it.resources.contains(&job.resource)));
+    let mut configs = Vec::new();
+    for host in staying.iter().chain(&former) {
+        // A visitor may have been given other disks since the move began.
+        let is_visitor = host.has_visitor_from(&relocation.from.host);
+        let config = host.records.config.as_ref();
+        configs.extend(config.filter(|it| is_visitor || it.resources.contains(&job.resource)));
+    }
     let has_same_guest = |host: &DomuHost<'_>| {
         let own = host.records.config.as_ref();
         own.is_none_or(|own| configs.iter().any(|it| own.shares_a_disk_with(it)))
     };
     staying.retain(has_same_guest);
-    Some(ReplicaMove {
+    let mut event = ReplicaMove {
         domu,
         from: &relocation.from.host,
         former: former.filter(has_same_guest),
         staying,
         new: on(&relocation.to).filter(|it| !relocation.is_cleanup && has_same_guest(it)),
         is_cleanup: relocation.is_cleanup,
+        is_given_up: has_given_up(job, &relocation.from.host, survey),
+    };
+    // The first becomes the home, unless something speaks for another.
+    let disks = event.disks_on_former();
+    event
+        .staying
+        .sort_by_key(|it| first_lacking(it.name, &disks, survey).is_some());
+    Some(event)
+}
+
+/// The first of these disks that other hosts have, and this one has not.
+fn first_lacking<'a>(
+    host: &HostName,
+    disks: &[&'a ResourceName],
+    survey: &Survey,
+) -> Option<&'a ResourceName> {
+    let host = survey.find(host)?;
+    disks.iter().copied().find(|name| {
+        host.own_layout(name).is_none()
+            && survey.hosts.iter().any(|it| it.own_layout(name).is_some())
     })
 }
 
@@ -100,13 +123,14 @@ fn tasks_before(event: &ReplicaMove<'_>, survey: &Survey) -> Result<Vec<DiskTask
 }
 
 fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), Note> {
-    let Some(home) = event.new_home().and_then(|it| survey.find(it.name)) else {
+    let Some(home) = event.new_home() else {
         return Ok(());
     };
-    let former = event.former.filter(|_| !event.is_cleanup);
-    let config = former.and_then(|it| it.records.config.as_ref());
-    let mut needed = config.into_iter().flat_map(|it| &it.resources);
-    let Some(name) = needed.find(|name| home.own_layout(name).is_none()) else {
+    // What a dead host has said may be out of date, and a domU that runs has its disks.
+    if event.is_cleanup || (event.former.is_none() && home.records.has_domain) {
+        return Ok(());
+    }
+    let Some(name) = first_lacking(home.name, &event.disks_on_former(), survey) else {
         return Ok(());
     };
     let layout = survey.find(event.from).and_then(|it| it.own_layout(name));
@@ -115,17 +139,17 @@ fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), 
     let has_source = source.is_some_and(|it| it.is_up_to_date());
     // In the middle of a move, the old home may still name the new one.
     let together = standby
-        .filter(|site| has_source && site.host != home.host)
+        .filter(|site| has_source && site.host != *home.name)
         .map(|site| {
             let command = OwnCommand::MoveDisk {
                 name: name.as_str(),
                 from: &site.host,
-                to: Some(&home.host),
+                to: Some(home.name),
             };
-            command.as_fix_if(msg!("{} is to be its standby", home.host))
+            command.as_fix_if(msg!("{} is to be its standby", home.name))
         });
     Err(Note::new(
-        msg!("DRBD {} has no disk on {}", name, home.host),
+        msg!("DRBD {} has no disk on {}", name, home.name),
         together,
     ))
 }
@@ -153,6 +177,18 @@ pub(super) fn home_tasks(job: &DiskJob, relocation: &Relocation, survey: &Survey
     let moves = moves_of(job, relocation, survey);
     let mut all = moves.filter_map(|event| tasks_before(&event, survey).ok());
     all.find(|tasks| !tasks.is_empty()).unwrap_or_default()
+}
+
+/// The rest of a change of home that was interrupted. Only one domU has that at a time.
+pub(super) fn rest_of_home_tasks(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Vec<DiskTask> {
+    let mut changing = moves_of(job, relocation, survey).filter(ReplicaMove::is_home_changing);
+    changing
+        .find_map(|event| tasks_before(&event, survey).ok())
+        .unwrap_or_default()
 }
 
 pub(super) fn new_host_tasks(

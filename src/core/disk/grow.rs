@@ -255,9 +255,9 @@ impl<'a> GrowingVolume<'a> {
 }
 
 /// Only the host that has attached the disk knows of the debt. If its replica goes, two others would
-/// remain that have never been compared.
+/// remain that have never been compared. An old copy can no longer take part in that.
 pub(super) fn check_keeps_owed_verify(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
-    if job.staying_sites().filter(|it| it.has_disks()).count() < 2 {
+    if job.is_cleanup() || job.staying_sites().filter(|it| it.has_disks()).count() < 2 {
         return Ok(());
     }
     let replaced = job.new_sites().chain(job.leaving_site());

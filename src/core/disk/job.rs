@@ -187,6 +187,10 @@ impl DiskJob {
         matches!(&self.work, DiskWork::Move(it) if it.accepts_old_data)
     }
 
+    pub(crate) fn is_cleanup(&self) -> bool {
+        matches!(&self.work, DiskWork::Move(it) if it.is_cleanup)
+    }
+
     /// Whether the job makes the volumes of this site.
     pub(crate) fn is_new(&self, site: &Site) -> bool {
         match &self.work {

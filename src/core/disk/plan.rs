@@ -14,7 +14,7 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, ResourceName, add_host, has_host, join, unique};
+use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::core::similar::did_you_mean;
 use crate::core::size::Size;
 use crate::msg;
@@ -102,7 +102,7 @@ pub(crate) fn check_hosts_answer(job: &DiskJob, survey: &Survey) -> CommandResul
 impl<'a> DiskPlanner<'a> {
     fn resume_jobs(&mut self) -> CommandResult<()> {
         for job in self.survey.jobs() {
-            let mut job = job.clone();
+            let mut job = relocate::with_valid_consent(job, self.survey);
             if !self.request.continues(&job) || self.corrects(&job)? {
                 continue;
             }
@@ -117,20 +117,9 @@ impl<'a> DiskPlanner<'a> {
                 job.sites = self.named_disks()?[0].sites.clone();
             }
             // A domU may have been given the disk since, or its only host may have been away.
-            let hosts = job
-                .staying_sites()
-                .filter_map(|it| self.survey.find(&it.host));
-            let layouts = hosts.filter_map(|it| it.own_layout(&job.resource));
-            let present = layouts.flat_map(|it| self.survey.domus_on(it));
-            job.domus = unique(job.domus.iter().cloned().chain(present));
+            self.survey.add_present_domus(&mut job);
             let others = self.all_jobs();
             target::avoid_port_of_dead_host(&mut job, &others, self.survey).map_err(refusal)?;
-            // A host that has not left may have newer data than when the operator agreed.
-            if let DiskWork::Move(relocation) = &mut job.work {
-                let old = self.survey.find(&relocation.from.host);
-                relocation.accepts_old_data &=
-                    old.is_none_or(|it| it.own_layout(&job.resource).is_none());
-            }
             self.add_consent(&mut job);
             job.run = self.run;
             job.is_watched = true;
@@ -311,6 +300,7 @@ impl<'a> DiskPlanner<'a> {
             return Ok(());
         };
         job.domus = self.survey.domus_on(disk);
+        self.survey.add_present_domus(&mut job);
         job.former_replicas = self.survey.former_replicas(&job);
         self.add_consent(&mut job);
         self.push(job)

@@ -6,7 +6,7 @@
 
 use super::domus;
 use super::edit::{FileChange, FileText};
-use super::job::{DiskJob, DiskStep, DiskTask, NextStep, Relocation};
+use super::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
@@ -84,6 +84,9 @@ fn follow_with_home(work: &Move<'_>) -> Result<NextStep, Note> {
     let tasks = domus::home_tasks(work.job, work.relocation, work.survey);
     if !tasks.is_empty() {
         check_can_leave(work.job, work.relocation, work.survey)?;
+    }
+    // No `recover` can end an interrupted migration on an old copy.
+    if tasks.iter().any(|(host, _)| host != work.from) {
         work.survey.check_domus_are_at_rest(work.job)?;
     }
     do_all(tasks)
@@ -212,6 +215,17 @@ pub(super) fn permit(
 ) -> Result<GiveUpPermit, Note> {
     let copy = DiskCopy::leaving(job, from, survey);
     may_give_up(&copy, survey).map_err(|doubt| copy.refusal(doubt, &job.command))
+}
+
+/// A saved job as it would go on. A host that has not left may have newer data than when the
+/// operator agreed.
+pub(super) fn with_valid_consent(job: &DiskJob, survey: &Survey) -> DiskJob {
+    let mut job = job.clone();
+    if let DiskWork::Move(relocation) = &mut job.work {
+        let old = survey.find(&relocation.from.host);
+        relocation.accepts_old_data &= old.is_none_or(|it| it.own_layout(&job.resource).is_none());
+    }
+    job
 }
 
 /// Whether the move can go on only with `--accept-old-data`.

@@ -3,7 +3,7 @@
 
 use super::checks::{check_layout, unfinished};
 use super::edit::FileChange;
-use super::job::{AddedDisk, DiskJob, DiskStep, DiskWork};
+use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
 use crate::core::advice::{Advice, Note};
@@ -22,6 +22,10 @@ pub(crate) struct Removal {
     /// It has no sites. Its id marks the volumes that are left behind.
     pub job: DiskJob,
     pub steps: Vec<(HostName, Vec<DiskStep>)>,
+    /// What the cancelled job has half done, and has to complete first.
+    pub loose_ends: Vec<DiskTask>,
+    /// The job that is given up, unless it has ended on its other hosts.
+    pub cancelled: Option<DiskJob>,
     /// The saved jobs that end, each as its host has it.
     pub forgotten: Vec<(HostName, DiskJob)>,
     /// What is left for the operator.
@@ -51,6 +55,8 @@ impl Removal {
             headline,
             job,
             steps: Vec::new(),
+            loose_ends: Vec::new(),
+            cancelled: None,
             forgotten: Vec::new(),
             advice: Vec::new(),
         }
@@ -92,6 +98,11 @@ impl Removal {
 
     pub(crate) fn file_changes(&self) -> Vec<(HostName, FileChange)> {
         let mut changes = Vec::new();
+        for (host, step) in &self.loose_ends {
+            if let DiskStep::WriteTable(change) = step {
+                changes.push((host.clone(), change.clone()));
+            }
+        }
         for (host, steps) in &self.steps {
             for step in steps {
                 if let DiskStep::WriteConf(change) = step {

@@ -481,6 +481,15 @@ impl Survey {
         unique(domus)
     }
 
+    /// Adds the domUs that the hosts of the job have on its disk. The leaving host may be the only
+    /// one that knows a domU, or that still has it on this disk.
+    pub(crate) fn add_present_domus(&self, job: &mut DiskJob) {
+        let sites = job.staying_sites().chain(job.leaving_site());
+        let layouts = sites.filter_map(|it| self.find(&it.host)?.own_layout(&job.resource));
+        let present = layouts.flat_map(|it| self.domus_on(it));
+        job.domus = unique(job.domus.iter().cloned().chain(present));
+    }
+
     /// The disk of that name, or else those of the domU of that name.
     pub(crate) fn disks_called(&self, name: &ResourceName) -> Vec<ResourceName> {
         let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);

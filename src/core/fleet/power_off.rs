@@ -79,6 +79,8 @@ impl Fleet {
         for other in self.inventories() {
             if other.maintenance.is_some() && has_host(&other.peers, host) {
                 migrate = migrate.when(msg!("{} is out of maintenance", other.host));
+            } else if other.may_go_down && has_host(&other.peers, host) {
+                migrate = migrate.when(msg!("{} has rebooted", other.host));
             }
         }
         migrate.on(host)

@@ -29,6 +29,7 @@ impl Inventory {
             dead_hosts,
             former_replicas,
             unfinished_disks,
+            cancelled_disk_jobs,
             consistent_but_newest,
             guests_while_disconnected,
             failover_refusals,
@@ -87,6 +88,7 @@ impl Inventory {
         add_missing(&mut self.unmanaged_domains, unmanaged_domains);
         add_missing(&mut self.disk_users, disk_users);
         add_missing(&mut self.unfinished_disks, unfinished_disks);
+        add_missing(&mut self.cancelled_disk_jobs, cancelled_disk_jobs);
         add_missing(&mut self.former_replicas, former_replicas);
 
         // Each part has a declaration with only the disks that it was asked about.

@@ -11,12 +11,14 @@
 
 pub mod capacity;
 pub mod damage;
+mod disk_jobs;
 mod links;
 mod merge;
 mod moved_disks;
 pub mod notifier;
 pub mod xendomains;
 
+pub use disk_jobs::{JobRun, UnfinishedDisk};
 pub(crate) use links::hosts_that_may_have_domus;
 
 use crate::core::advice::Advice;
@@ -26,7 +28,6 @@ use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_list::ReceivedLists;
-use crate::core::drbd::layout::Site;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::former_replica::FormerReplica;
@@ -157,6 +158,8 @@ pub struct Inventory {
     pub former_replicas: Vec<FormerReplica>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unfinished_disks: Vec<UnfinishedDisk>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cancelled_disk_jobs: Vec<JobRun>,
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
@@ -388,15 +391,6 @@ pub struct Health {
     /// The snapshots of the domUs in question.
     #[serde(rename = "ends")]
     pub snapshots: Vec<DomuSnapshot>,
-}
-
-/// The part of a job of `disk` that other commands read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnfinishedDisk {
-    pub(crate) resource: ResourceName,
-    pub(crate) command: String,
-    pub(crate) domus: Vec<DomuName>,
-    pub(crate) sites: Vec<Site>,
 }
 
 /// The logical sector size of the disk below a volume of DRBD.

@@ -12,17 +12,13 @@ use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 impl Inventory {
-    fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
+    pub(super) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
         self.configured.iter().find(|it| it.resource == *name)
     }
 
     fn has_domain_of(&self, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
         domains.any(|domain| domu_of(&domain.name).as_ref() == Some(domu))
-    }
-
-    pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
-        self.unfinished_disks.iter().any(|it| it.resource == *name)
     }
 
     /// Whether a move has taken the disk from `former`, and this host has its data. Old data is
@@ -182,9 +178,12 @@ impl Inventory {
         }
 
         // A move that has begun is finished. Otherwise the table says where the disks belong.
+        // Of two hosts that were left, one with an old copy could not take that disk back.
         let was_left = |host: &HostName| {
-            let mut records = self.former_replicas.iter();
-            records.any(|it| config.resources.contains(&it.resource) && it.host.same_host(host))
+            let records = self.former_replicas.iter();
+            let its = records
+                .filter(|it| config.resources.contains(&it.resource) && it.host.same_host(host));
+            its.map(|it| it.has_old_copy).max()
         };
         let is_in_table = |host: &HostName| has_host(self.table_hosts(&config.domu), host);
         let target = standbys.min_by_key(|host| (was_left(host), !is_in_table(host)))?;

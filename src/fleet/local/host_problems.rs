@@ -4,11 +4,12 @@ use super::LocalStatus;
 use crate::core::command::OwnCommand;
 use crate::core::inventory::HostProblem;
 use crate::core::migrate_tab;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, join};
+use crate::core::status_file::MigrationState;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
-use crate::host::observe::login_sessions;
-use crate::host::store::{disk_jobs, growing_disks};
+use crate::host::observe::{health, login_sessions};
+use crate::host::store::growing_disks;
 use crate::host::store::{domu_lists, domu_notes, settings};
 use crate::msg;
 use crate::system::System;
@@ -46,11 +47,27 @@ impl LocalStatus {
         problems
     }
 
+    /// A home records the return of its domU before it starts it, also in a failover.
+    fn unwritable_state_problem(&self, system: &dyn System) -> Option<HostProblem> {
+        let entries = self.fleet.here.state_entries.iter();
+        let away = entries.filter(|it| it.state == MigrationState::Away);
+        let domus = Vec::from_iter(away.map(|it| &it.domu));
+        if domus.is_empty() || !health::is_etc_xen_unwritable(system) {
+            return None;
+        }
+        let what = msg!(
+            "/etc is full or read-only, so not even a failover can bring these domUs home: {}",
+            join(domus, ", ")
+        );
+        Some(HostProblem::new(what, None))
+    }
+
     /// The problems of the host's own disks and files, apart from the lines of the table:
     ///
     /// * failed disks of domUs that are not listed,
     /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
+    /// * a state file in which a failover could not be recorded,
     /// * unfinished work of `disk`, old copies, and domUs with their disks on different standbys,
     /// * table entries that this host has lost,
     /// * damaged files, and errors in the settings,
@@ -59,9 +76,10 @@ impl LocalStatus {
         let mut problems = self.failed_disk_problems();
         problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
-        problems.extend(growing_disks::problems(system));
+        problems.extend(growing_disks::problems(system, &self.old_copies));
+        problems.extend(self.unwritable_state_problem(system));
         let here = &self.fleet.here;
-        problems.extend(disk_jobs::problems(&here.unfinished_disks));
+        problems.extend(here.disk_job_problems(&[]));
         for record in &self.old_copies {
             let configs = self.host_state.all_configs(system).iter();
             let on_it = configs.filter(|it| it.resources.contains(&record.resource));

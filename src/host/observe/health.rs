@@ -174,6 +174,11 @@ fn peers_with_several_keys(system: &dyn System) -> Vec<HostName> {
     login::peers_with_several_keys(&String::from_utf8_lossy(&text))
 }
 
+/// Whether a change of the state file would fail. This writes nothing.
+pub(crate) fn is_etc_xen_unwritable(system: &dyn System) -> bool {
+    is_read_only(system, "/etc/xen") || is_full(system, "/etc/xen")
+}
+
 fn is_read_only(system: &dyn System, path: &str) -> bool {
     let bytes = system.read(Path::new("/proc/mounts")).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes).into_owned();

@@ -21,7 +21,7 @@ mod domu_snapshot;
 mod drbd_state;
 pub(crate) mod generations;
 mod guest_shutdown;
-mod health;
+pub(crate) mod health;
 pub(crate) mod hostname;
 pub(crate) mod hotplug_script;
 pub(crate) mod inspect;

@@ -2,11 +2,10 @@
 //! their contents.
 
 use super::audit::FileAudit;
-use crate::core::advice::Advice;
+use super::cache;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::inventory::{HostProblem, UnfinishedDisk};
+use crate::core::inventory::{JobRun, UnfinishedDisk};
 use crate::core::message::Message;
-use crate::core::names::{join, unique};
 use crate::msg;
 use crate::system::System;
 use serde::Serialize;
@@ -14,6 +13,10 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 
 const FOLDER: &str = "/var/lib/xen-migrate/disk-jobs";
+const CANCELLED: &str = "/var/lib/xen-migrate/cancelled-disk-jobs.json";
+
+/// One `disk cancel ALL` may end a job for each disk of a host.
+const MOST_CANCELLED: usize = 500;
 
 pub(crate) fn path(name: &str) -> String {
     format!("{FOLDER}/{name}.json")
@@ -40,17 +43,15 @@ pub(crate) fn remove(system: &dyn System, name: &str) -> Result<(), Message> {
     removed.map_err(|why| msg!("{}: {}", path(name), why))
 }
 
-/// One for each command.
-pub(crate) fn problems(jobs: &[UnfinishedDisk]) -> Vec<HostProblem> {
-    let mut problems = Vec::new();
-    for command in unique(jobs.iter().map(|job| &job.command)) {
-        let its_jobs = jobs.iter().filter(|job| job.command == *command);
-        let disks = join(its_jobs.map(|job| &job.resource), ", ");
-        let what = msg!("the work on these disks is not finished: {}", disks);
-        let advice = Advice::If(msg!("it was interrupted"), command.clone());
-        problems.push(HostProblem::new(what, Some(advice)));
-    }
-    problems
+pub(crate) fn cancelled(system: &dyn System) -> Vec<JobRun> {
+    cache::read_latest(system, CANCELLED)
+}
+
+pub(crate) fn note_cancelled(system: &dyn System, job: JobRun) {
+    cache::update(system, CANCELLED, |all: &mut Vec<JobRun>| {
+        all.insert(0, job);
+        all.truncate(MOST_CANCELLED);
+    });
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {

@@ -6,6 +6,7 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::former_replica::FormerReplica;
 use crate::core::inventory::{HostProblem, UnfinishedDisk};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
@@ -105,13 +106,16 @@ pub(crate) fn remove(system: &dyn System, resource: &ResourceName) -> Result<(),
     removed.map_err(|why| msg!("{}: {}", path(resource), why))
 }
 
-/// The owed verifies that have outlived their job.
-pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
+/// The owed verifies that have outlived their job. Nothing is compared with an old copy.
+pub(crate) fn problems(system: &dyn System, old_copies: &[FormerReplica]) -> Vec<HostProblem> {
     let mut problems = Vec::new();
     for file in system.list(Path::new(FOLDER)).unwrap_or_default() {
         let Some(Ok(resource)) = file.strip_suffix(".json").map(str::parse::<ResourceName>) else {
             continue;
         };
+        if old_copies.iter().any(|it| it.resource == resource) {
+            continue;
+        }
         let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
         if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
             let advice = Some(Advice::Fix(command));

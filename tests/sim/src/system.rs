@@ -500,13 +500,8 @@ impl System for SimSystem<'_> {
         let what = format!("write {path}");
         let number = self.lab.begin(&self.host, self.pid, &what);
         let done = self.lab.with(|f| {
-            for quirk in &f.quirks {
-                if let Quirk::DiskFull(host, folder) = quirk
-                    && *host == self.host
-                    && path.starts_with(folder)
-                {
-                    return Err(io::ErrorKind::StorageFull.into());
-                }
+            if f.is_disk_full(&self.host, &path) {
+                return Err(io::ErrorKind::StorageFull.into());
             }
             f.host_mut(&self.host).files.replace(&path, text)
         });

@@ -94,6 +94,8 @@ pub(crate) struct ReplicaMove<'a> {
     pub new: Option<DomuHost<'a>>,
     /// The former host was dead when the replica moved, so its files may be of any age.
     pub is_cleanup: bool,
+    /// The staying hosts have turned away from it, so its copy starts nothing.
+    pub is_given_up: bool,
 }
 
 impl RecordedConfig {
@@ -123,13 +125,20 @@ impl DomuRecords {
 }
 
 impl<'a> DomuHost<'a> {
-    fn own_entry(&self) -> Option<&'a ListedEntry> {
+    pub(crate) fn own_entry(&self) -> Option<&'a ListedEntry> {
         let entry = self.records.entry.as_ref();
         entry.filter(|it| is_own_entry(self.name, &it.hosts))
     }
 
     fn home_by_state_entry(&self) -> Option<&'a HostName> {
         Some(self.records.state_entry.as_ref()?.home_for(self.name))
+    }
+
+    pub(crate) fn has_visitor_from(&self, home: &HostName) -> bool {
+        !self.name.same_host(home)
+            && self
+                .home_by_state_entry()
+                .is_some_and(|it| it.same_host(home))
     }
 
     pub(crate) fn is_home(&self) -> bool {
@@ -167,7 +176,7 @@ impl<'a> ReplicaMove<'a> {
     fn stands_in_for_former(&self, host: &DomuHost<'_>) -> bool {
         let is_former = |home: &HostName| home.same_host(self.from);
         let takeover = host.records.takeover.as_ref();
-        host.home_by_state_entry().is_some_and(is_former)
+        host.has_visitor_from(self.from)
             || takeover.is_some_and(|it| it.home.as_ref().is_none_or(is_former))
     }
 
@@ -199,6 +208,7 @@ impl<'a> ReplicaMove<'a> {
         let mut writes = self.marks_for(&self.staying);
         let Some(home) = self.new_home() else {
             writes.extend(self.inherited_start_at_boot());
+            writes.extend(self.writes_for_replaced_home());
             return Ok(writes);
         };
         if self.former.is_some_and(|it| it.records.has_domain) {
@@ -217,6 +227,43 @@ impl<'a> ReplicaMove<'a> {
         writes.extend(home.all(writes_to_end_stay(home.records)));
         writes.extend(self.writes_to_forget_former());
         Ok(writes)
+    }
+
+    /// A host that was dead when the domU got another home still takes itself for that. This does
+    /// not wait for its last disk, because without this one its config is no longer understood.
+    fn writes_for_replaced_home(&self) -> MoveWrites {
+        match self.former {
+            Some(former)
+                if self.is_given_up
+                    && self.is_claimed_by_former()
+                    && !former.records.has_domain =>
+            {
+                former.all(writes_to_stop_keeping(former.records))
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether the new home has its entry already, so that the other writes have to follow.
+    pub(crate) fn is_home_changing(&self) -> bool {
+        self.former.is_some() && self.new_home().is_some_and(|it| it.own_entry().is_some())
+    }
+
+    /// The disks of the domU, as the former host last had them.
+    pub(crate) fn disks_on_former(&self) -> Vec<&'a ResourceName> {
+        match self.former {
+            Some(former) => former
+                .records
+                .config
+                .iter()
+                .flat_map(|it| &it.resources)
+                .collect(),
+            None => self
+                .listed_by_former()
+                .into_iter()
+                .flat_map(|it| &it.resources)
+                .collect(),
+        }
     }
 
     /// The writes when the new host has the resource.

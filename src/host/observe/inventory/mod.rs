@@ -146,6 +146,7 @@ pub(crate) fn take_inventory(
     Ok(Inventory {
         last_primaries,
         unfinished_disks: disk_jobs::read_all(system),
+        cancelled_disk_jobs: disk_jobs::cancelled(system),
         former_replicas: former_replicas::read(system),
         marks,
         stalled_resyncs,

@@ -175,6 +175,10 @@ pub enum SshOutcome {
 }
 
 impl Fleet {
+    pub fn is_disk_full(&self, host: &str, path: &str) -> bool {
+        self.quirks.iter().any(|quirk| matches!(quirk, Quirk::DiskFull(it, folder) if it == host && path.starts_with(folder)))
+    }
+
     pub fn new(seed: u64) -> Fleet {
         Fleet {
             seed,

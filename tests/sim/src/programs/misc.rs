@@ -43,6 +43,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         }
         ("uname", ["-r"]) => Printed::ok("6.1.0-56-amd64\n"),
         ("dd", [input, "of=/dev/null", ..]) => read_device(ctx, input),
+        ("df", ["-P", path]) => disk_free(ctx, path),
         ("getent", [database, name]) => getent(ctx, database, name),
         ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
@@ -318,4 +319,15 @@ pub fn drbd_versions(generation: DrbdVersion, utils: (u32, u32)) -> String {
     format!(
         "DRBDADM_BUILDTAG=GIT-hash:\\ 409097fe02187f83790b88ac3e0d94f3c167adab\\ reproducible\\ build\\,\\ 2023-01-09\\ 14:51:18\nDRBDADM_API_VERSION={api}\n{kernel}DRBDADM_VERSION_CODE={code}\nDRBDADM_VERSION={major}.{minor}.0\n"
     )
+}
+
+fn disk_free(ctx: &Ctx<'_>, path: &str) -> Printed {
+    let figures = if ctx.lab.with(|fleet| fleet.is_disk_full(ctx.host, path)) {
+        "8000000 8000000 0 100%"
+    } else {
+        "8000000 2000000 5600000 27%"
+    };
+    Printed::ok(format!(
+        "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/sda1 {figures} /\n"
+    ))
 }

@@ -1,0 +1,125 @@
+//! What `status` says of the unfinished jobs of `disk`. A host knows only that it has one. The
+//! others may show that it was cancelled, or that another problem has to be mended first.
+
+use super::{HostProblem, Inventory};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::Replica;
+use crate::core::drbd::layout::Site;
+use crate::core::names::{DomuName, ResourceName, join, unique};
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// The id of a job, and the number of its last run. A job that is taken up again gets another.
+pub type JobRun = (u32, u32);
+
+/// The part of a job of `disk` that other commands read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfinishedDisk {
+    #[serde(default)]
+    id: u32,
+    #[serde(default)]
+    run: u32,
+    pub(crate) resource: ResourceName,
+    pub(crate) command: String,
+    pub(crate) domus: Vec<DomuName>,
+    pub(crate) sites: Vec<Site>,
+    #[serde(default)]
+    work: UnfinishedWork,
+}
+
+/// Only a move is read. The work of `disk add` has a secret, which must not be sent.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct UnfinishedWork {
+    #[serde(rename = "move", skip_serializing_if = "Option::is_none")]
+    relocation: Option<UnfinishedMove>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct UnfinishedMove {
+    from: Site,
+}
+
+impl UnfinishedDisk {
+    fn is_cancelled(&self, hosts: &[&Inventory]) -> bool {
+        hosts
+            .iter()
+            .any(|it| it.cancelled_disk_jobs.contains(&(self.id, self.run)))
+    }
+
+    /// Whether the host that it leaves is back, and may have data of its own. That is a problem with
+    /// its own advice: a StandAlone link, or an old copy that a failover has written to.
+    fn is_held_up(&self, hosts: &[&Inventory]) -> bool {
+        let (name, Some(UnfinishedMove { from })) = (&self.resource, &self.work.relocation) else {
+            return false;
+        };
+        let Some(leaving) = hosts.iter().find(|it| it.host.same_host(&from.host)) else {
+            return false;
+        };
+        let is_split = |keeper: &&Inventory| {
+            leaving.resource_config(name).is_some()
+                && keeper
+                    .resource_config(name)
+                    .is_some_and(|it| it.has_host(&from.host))
+                && keeper.replica(name).is_some_and(Replica::is_standalone)
+        };
+        hosts.iter().any(is_split) || leaving.has_written_old_copy(name)
+    }
+}
+
+impl Inventory {
+    pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
+        self.unfinished_disks.iter().any(|it| it.resource == *name)
+    }
+
+    fn has_written_old_copy(&self, name: &ResourceName) -> bool {
+        let mut records = self.former_replicas.iter();
+        let Some(own) = records.find(|it| it.is_old_copy(name, &self.host)) else {
+            return false;
+        };
+        self.problems
+            .iter()
+            .any(|it| it.advice() == Some(own.cleanup_with_loss()))
+    }
+
+    /// One for each command, and one for each cancelled job. `hosts` are all that have answered.
+    pub(crate) fn disk_job_problems(&self, hosts: &[&Inventory]) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        let mut jobs = Vec::new();
+        for job in &self.unfinished_disks {
+            if job.is_cancelled(hosts) {
+                let what = msg!(
+                    "the work on the disk {} was given up without this host",
+                    job.resource
+                );
+                let cancel = OwnCommand::CancelDiskJob(&job.resource)
+                    .as_fix_if(msg!("all its hosts are up"));
+                problems.push(HostProblem::new(what, Some(cancel)));
+            } else {
+                jobs.push(job);
+            }
+        }
+        for command in unique(jobs.iter().map(|job| &job.command)) {
+            let mut its_jobs = jobs.iter().filter(|job| job.command == *command);
+            let disks = join(its_jobs.clone().map(|job| &job.resource), ", ");
+            let what = msg!("the work on these disks is not finished: {}", disks);
+            let can_go_on = !its_jobs.any(|job| job.is_held_up(hosts));
+            let advice = Advice::If(msg!("it was interrupted"), command.clone());
+            problems.push(HostProblem::new(what, can_go_on.then_some(advice)));
+        }
+        problems
+    }
+
+    /// The problems that the host has sent, with those of its jobs as all `hosts` show them.
+    pub(crate) fn problems_among(&self, hosts: &[&Inventory]) -> Vec<HostProblem> {
+        let mut problems = self.problems.clone();
+        let alone = self.disk_job_problems(&[]);
+        let is_of_job =
+            |problem: &HostProblem| alone.iter().any(|it| it.advice() == problem.advice());
+        if let Some(position) = problems.iter().position(is_of_job) {
+            problems.retain(|it| !is_of_job(it));
+            problems.splice(position..position, self.disk_job_problems(hosts));
+        }
+        problems
+    }
+}
