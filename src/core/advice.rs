@@ -112,6 +112,11 @@ impl Advice {
         OwnCommand::RebuildDisk(disk, host).as_fix_if(condition)
     }
 
+    /// For a job that is left on a host which has missed its `disk cancel`.
+    pub(crate) fn repeat_cancel(name: &ResourceName) -> Advice {
+        OwnCommand::CancelDiskJob(name).as_fix_if(msg!("all its hosts are up"))
+    }
+
     /// For a `disk move` that gives up a copy which may be the newest.
     pub(crate) fn accept_old_data(command: &str, host: &HostName) -> Advice {
         Advice::If(

@@ -21,11 +21,12 @@ use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
+use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lists, domu_lock, domu_notes, former_replicas, growing_disks,
-    last_primaries, maintenance, remembered_fleet, status_file,
+    dead_hosts, disk_jobs, domu_lists, domu_lock, former_replicas, growing_disks, last_primaries,
+    maintenance, remembered_fleet, status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -99,6 +100,7 @@ pub(super) fn inspect(
         inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
         jobs,
+        cancelled_jobs: disk_jobs::cancelled(system),
         running_command: system
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
@@ -312,20 +314,10 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
     let mut data = DataOfDisks {
         last_primaries: last_primaries::read(system),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
+        abandoned: old_copies::abandoned_by_failovers(system, drbd),
         ..DataOfDisks::default()
     };
     data.last_primaries.retain(|_, last| !last.has_let_go());
-    for (domu, _) in host.domus.iter().flatten() {
-        data.abandoned
-            .extend(domu_notes::abandoned_data(system, domu));
-    }
-    // A note outlasts the return of its host, but the bitmap's UUIDs do not.
-    data.abandoned.retain(|note| {
-        let now = drbd.bitmap_uuids_of_each(system, &[&note.resource], &note.host);
-        let is_up = host.replica(&note.resource).is_some();
-        now.get(&note.resource) == Some(&note.uuids)
-            || (!is_up && host.own_layout(&note.resource).is_some())
-    });
     for dead in drbd.valid_dead_declarations(system, |_| true) {
         let disks = dead.disks.into_keys();
         data.declared_dead

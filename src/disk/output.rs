@@ -112,6 +112,9 @@ fn lines_about_domu(preview: &DomuPreview<'_>, from: &HostName) -> Vec<Message> 
         (Ok(_), Some(home)) => lines.push(msg!("{} becomes the home of {}.", home, domu)),
         (Ok(_), None) => {}
     }
+    if preview.is_superseded {
+        lines.push(msg!("Warning: the other hosts have {} on other disks, so no host takes over the config on {}.", domu, from));
+    }
     for task @ (host, step) in preview.tasks.iter().flatten() {
         match step {
             DiskStep::WriteTable(_) if host == from => {
@@ -349,17 +352,29 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
         {
             notes.push(msg!("{} belongs on {}. Give it another home.", domu, from));
         } else if let Some(host) = survey.find(from) {
+            let layout = survey.find(to).and_then(|it| it.own_layout(&job.resource));
+            let has_other_config = layout.is_some_and(|it| !survey.configs_on(it).is_empty());
             let configs = host.configs.iter().filter(|config| config.domu == *domu);
             for path in configs
                 .flat_map(|it| it.files())
                 .filter(|path| path.starts_with("/etc/"))
             {
-                notes.push(msg!(
-                    "{} can no longer run on {}. Remove {} there.",
-                    domu,
-                    from,
-                    path
-                ));
+                notes.push(if has_other_config {
+                    msg!(
+                        "{} can no longer run on {}. Remove {} there.",
+                        domu,
+                        from,
+                        path
+                    )
+                } else {
+                    msg!(
+                        "{} can no longer run on {}. Move {} to {}.",
+                        domu,
+                        from,
+                        path,
+                        to
+                    )
+                });
             }
         }
     }

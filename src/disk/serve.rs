@@ -151,7 +151,7 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         }
         DiskOrder::Cancel(job) => {
             if is_saved(system, job) {
-                disk_jobs::note_cancelled(system, (job.id, job.run));
+                disk_jobs::note_cancelled(system, job.id);
                 end_job(system, job)?;
             }
         }
@@ -216,6 +216,8 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
             // The new standby needs the domU's config.
             standby::send::sync_after_command(context);
         }
+        // The standby may have refused the last list, for lack of the resource.
+        (DiskWork::Rebuild(_), Some(_)) => standby::send::sync_after_command(context),
         // The other jobs on the disk go on without the host that has left, and will not end here.
         (DiskWork::Move(_), None) => {
             for other in disk_jobs::read_all::<DiskJob>(system) {

@@ -74,6 +74,13 @@ fn carry_out(
             hosts.order(host, &order).map_err(failed)?;
             changed.push(host.clone());
         }
+        if let Some(job) = &removal.successor {
+            for host in job.hosts() {
+                hosts
+                    .order(&host, &DiskOrder::Save(vec![job.clone()]))
+                    .map_err(failed)?;
+            }
+        }
         for (host, job) in &removal.forgotten {
             let is_current_release = hosts.survey.find(host).is_some_and(|it| it.can_rehearse);
             let order = if is_current_release && removal.cancelled.is_some() {
@@ -98,17 +105,17 @@ fn carry_out(
 }
 
 fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> CommandResult<()> {
-    if tasks.is_empty() {
-        return Ok(());
-    }
     for (host, step) in tasks {
         let order = DiskOrder::TakeOut(Box::new(job.clone()), vec![step.clone()]);
         hosts.order(host, &order).map_err(failed)?;
     }
     // A former home has given up its configs, and stays the standby.
-    for site in job.staying_sites() {
+    let staying = job
+        .staying_sites()
+        .filter_map(|it| hosts.survey.find(&it.host));
+    for host in staying.filter(|it| it.can_rehearse && job.leaving_site().is_some()) {
         hosts
-            .order(&site.host, &DiskOrder::SendLists)
+            .order(&host.host, &DiskOrder::SendLists)
             .map_err(failed)?;
     }
     Ok(())

@@ -6,9 +6,10 @@ use crate::core::former_replica::{FormerReplica, MoveNews};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{HostName, join};
+use crate::core::notes::AbandonedData;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
-use crate::host::store::former_replicas;
+use crate::host::store::{domu_notes, former_replicas};
 use crate::msg;
 use crate::system::System;
 
@@ -37,6 +38,19 @@ pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<F
             .is_some_and(|configured| it.bars(us, configured, drbd.kernel_replica(&it.resource)))
     });
     records
+}
+
+/// What failovers here have left behind on hosts that DRBD has not met since.
+pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> Vec<AbandonedData> {
+    let mut notes = domu_notes::all_abandoned_data(system);
+    // A note outlasts the return of its host, but the bitmap's UUIDs do not.
+    notes.retain(|note| {
+        let name = &note.resource;
+        let now = drbd.bitmap_uuids_of_each(system, &[name], &note.host);
+        let is_up = drbd.kernel_replica(name).is_some_and(Replica::is_up);
+        now.get(name) == Some(&note.uuids) || (!is_up && drbd.configured_resource(name).is_some())
+    });
+    notes
 }
 
 /// Like [`all`], for this host's inventory.

@@ -49,6 +49,7 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         | "it stays paused"
         | "xend.log shows that the migration has failed"
         | "it should run"
+        | "HOST is up and it should run"
         | "it should run here"
         | "it should run at home"
         | "they should run at home"

@@ -3,14 +3,16 @@
 use super::checks::how_to_finish;
 use super::domus::rest_of_home_tasks;
 use super::job::{DiskJob, DiskWork, Relocation};
-use super::new_replica::has_final_conf;
+use super::new_replica::{has_final_conf, volume_tasks};
 use super::permit::has_given_up;
+use super::rebuild::{is_owed_rebuild, rebuild_after_cancel};
 use super::relocate::permit;
 use super::removal::{Removal, check_is_unused};
 use super::survey::Survey;
 use super::volume::VolumeName;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
+use crate::core::names::HostName;
 use crate::core::size::Size;
 use crate::msg;
 
@@ -24,7 +26,7 @@ pub(crate) fn plan(
     let mut removals: Vec<Removal> = Vec::new();
     for job in current.iter().copied().chain(saved) {
         let is_planned = |it: &Removal| it.job.id == job.id && it.job.resource == job.resource;
-        if !is_meant(job) || removals.iter().any(is_planned) {
+        if !is_meant(job) || removals.iter().any(is_planned) || is_spared(job, survey) {
             continue;
         }
         let headline = msg!("Give up for {}: {}", job.resource, job.command);
@@ -45,6 +47,15 @@ pub(crate) fn plan(
     Ok(removals)
 }
 
+/// A `cancel` that is repeated, for a host that was away or after an interruption, does not mean the
+/// work that has come since.
+fn is_spared(job: &DiskJob, survey: &Survey) -> bool {
+    let saved = survey.hosts.iter().flat_map(|host| &host.jobs);
+    let mut others = saved.filter(|it| it.resource == job.resource && it.id != job.id);
+    !survey.is_cancelled(job)
+        && others.any(|it| survey.is_cancelled(it) || is_owed_rebuild(job, survey))
+}
+
 /// The advice to give up the job, unless that would be refused.
 pub(crate) fn advice(job: &DiskJob, survey: &Survey) -> Option<Advice> {
     plan(|it| it.resource == job.resource, survey).ok()?;
@@ -57,6 +68,9 @@ fn with_way_on(why: Note, job: &DiskJob, survey: &Survey) -> Note {
         job.resource,
         why.what
     );
+    if survey.is_cancelled(job) {
+        return Note::new(what, why.advice);
+    }
     let finish = how_to_finish(job, survey).when(msg!("it can go on"));
     Note::new(what, [finish].into_iter().chain(why.advice))
 }
@@ -64,6 +78,12 @@ fn with_way_on(why: Note, job: &DiskJob, survey: &Survey) -> Note {
 fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
     match &job.work {
         DiskWork::Add(_) => take_back_add(job, removal, survey)?,
+        // The other hosts have given it up, and the disk may have changed since.
+        DiskWork::Grow(_) | DiskWork::Rebuild(_) if survey.is_cancelled(job) => {}
+        DiskWork::Move(_) if survey.is_cancelled(job) => leave_new_volumes(job, removal, survey)?,
+        DiskWork::Rebuild(host) if is_owed_rebuild(job, survey) => {
+            return Err(msg!("without it, {} would no longer know of the disk", host).into());
+        }
         DiskWork::Grow(size) => check_has_not_grown(job, *size, survey)?,
         DiskWork::Move(relocation) if !relocation.is_cleanup => {
             take_back_move(job, relocation, removal, survey)?
@@ -86,21 +106,26 @@ fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Resul
                 survey.host(&site.host)?;
             }
         }
-        // While a host was away, the others may have cancelled the job, and used the name again.
         let mut sites = job.sites.clone();
-        sites.retain(|site| {
-            let layout = survey
-                .find(&site.host)
-                .and_then(|it| it.own_layout(&job.resource));
-            layout.is_none_or(|it| job.sites.iter().all(|site| it.has_host(&site.host)))
-        });
+        sites.retain(|site| !has_cancelled(job, &site.host, survey));
         check_is_unused(&job.resource, &sites, survey)?;
     }
     leave_new_volumes(job, removal, survey)
 }
 
+/// What such a host has under the disk's name belongs to later work.
+fn has_cancelled(job: &DiskJob, host: &HostName, survey: &Survey) -> bool {
+    let has_no_job = survey
+        .find(host)
+        .is_some_and(|it| it.jobs.iter().all(|it| it.id != job.id));
+    survey.is_cancelled(job) && has_no_job
+}
+
 fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
-    for site in job.new_sites() {
+    for site in job
+        .new_sites()
+        .filter(|it| !has_cancelled(job, &it.host, survey))
+    {
         let Some(host) = survey.find(&site.host) else {
             continue;
         };
@@ -152,7 +177,49 @@ fn take_back_move(
             [onward.as_fix_if(msg!("the replica is to go back"))],
         ));
     }
-    removal.loose_ends = rest_of_home_tasks(job, relocation, survey);
+    settle_homes(job, relocation, removal, survey)?;
+    if let Some(old) = old.filter(|it| it.own_layout(resource).is_none()) {
+        // Only the job tells that the old volumes may be the last whole copy.
+        let permit = permit(job, from, survey)
+            .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
+        // That step may have ended before the kernel, or before its record.
+        if old.can_rehearse {
+            removal.loose_ends.push((from.clone(), permit.leave(None)));
+        } else if old.in_kernel.names.contains(resource.as_str()) {
+            return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
+        }
+        let rebuild = rebuild_after_cancel(job, relocation, survey)?;
+        removal.advice.push(Advice::Then(rebuild.command.clone()));
+        removal.successor = Some(rebuild);
+        removal.headline = msg!(
+            "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
+            removal.headline,
+            from,
+            resource
+        );
+    }
+    leave_new_volumes(job, removal, survey)
+}
+
+/// Completes a change of home that has begun, and says where the homes are.
+fn settle_homes(
+    job: &DiskJob,
+    relocation: &Relocation,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    // The homes change only after the new volumes are made.
+    if volume_tasks(job, survey).is_ok_and(|tasks| !tasks.is_empty()) {
+        return Ok(());
+    }
+    match rest_of_home_tasks(job, relocation, survey) {
+        Ok(tasks) => removal.loose_ends = tasks,
+        Err(why) => {
+            removal.headline += msg!("\n  {}", msg!("Warning: {}", why.to_message()));
+            removal.advice.push(OwnCommand::StatusOfFleet.as_see());
+            return Ok(());
+        }
+    }
     if !removal.loose_ends.is_empty() {
         survey.check_domus_are_at_rest(job)?;
     }
@@ -170,21 +237,5 @@ fn take_back_move(
             );
         }
     }
-    if let Some(old) = old.filter(|it| it.own_layout(resource).is_none()) {
-        // Only the job tells that the old volumes may be the last whole copy.
-        let permit = permit(job, from, survey)
-            .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
-        if old.in_kernel.names.contains(resource.as_str()) {
-            removal.loose_ends.push((from.clone(), permit.leave(None)));
-        }
-        let rebuild = OwnCommand::RebuildDisk(resource.as_str(), from).to_string();
-        removal.advice.push(Advice::Then(rebuild));
-        removal.headline = msg!(
-            "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
-            removal.headline,
-            from,
-            resource
-        );
-    }
-    leave_new_volumes(job, removal, survey)
+    Ok(())
 }

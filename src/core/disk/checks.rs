@@ -158,6 +158,13 @@ pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
 }
 
 pub(super) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
+    if survey.is_cancelled(job) {
+        let what = msg!(
+            "The work on the disk {} was given up while a host was away.",
+            job.resource
+        );
+        return Note::new(what, [Advice::repeat_cancel(&job.resource)]);
+    }
     let finish = how_to_finish(job, survey);
     Note::new(
         msg!("The work on the disk {} is not finished.", job.resource),

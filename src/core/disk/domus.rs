@@ -184,11 +184,11 @@ pub(super) fn rest_of_home_tasks(
     job: &DiskJob,
     relocation: &Relocation,
     survey: &Survey,
-) -> Vec<DiskTask> {
-    let mut changing = moves_of(job, relocation, survey).filter(ReplicaMove::is_home_changing);
-    changing
-        .find_map(|event| tasks_before(&event, survey).ok())
-        .unwrap_or_default()
+) -> Result<Vec<DiskTask>, Note> {
+    match moves_of(job, relocation, survey).find(ReplicaMove::is_home_changing) {
+        Some(event) => tasks_before(&event, survey),
+        None => Ok(Vec::new()),
+    }
 }
 
 pub(super) fn new_host_tasks(
@@ -240,6 +240,8 @@ pub(crate) struct DomuPreview<'a> {
     pub new_home: Option<&'a HostName>,
     /// The steps that change the operator's files, or why the home cannot follow.
     pub tasks: Result<Vec<DiskTask>, Note>,
+    /// The staying hosts have a guest of its name on other disks, perhaps a restored one.
+    pub is_superseded: bool,
     /// Its other disks that stay on the old host.
     pub disks_left: Vec<&'a ResourceName>,
 }
@@ -256,6 +258,7 @@ pub(crate) fn preview<'a>(
         let mut preview = DomuPreview {
             domu,
             new_home: None,
+            is_superseded: false,
             tasks: Ok(Vec::new()),
             disks_left: disks_left_on(domu, &relocation.from.host, job, survey),
         };
@@ -263,6 +266,7 @@ pub(crate) fn preview<'a>(
         if let Some(event) = move_of(domu, job, relocation, survey) {
             let new_home = event.new_home().filter(|it| !it.is_home());
             preview.new_home = new_home.map(|it| it.name);
+            preview.is_superseded = event.staying.is_empty() && event.former.is_some();
             preview.tasks = tasks_before(&event, survey);
             if let Ok(tasks) = &mut preview.tasks
                 && preview.disks_left.is_empty()

@@ -2,6 +2,7 @@
 //! whole copy of a disk.
 
 use super::permit::{DiskCopy, may_give_up};
+use super::rebuild::is_owed_rebuild;
 use super::survey::{HostDisks, Survey};
 use super::volume::{LvmVolume, VolumeName};
 use crate::core::command::OwnCommand;
@@ -65,9 +66,10 @@ impl LeftVolumes {
         let original = volume.name.before_it_was_left();
         let was_here =
             |site: &Site| site.host == host.host && names_of(site).any(|it| it == original);
-        let is_moving = jobs
-            .iter()
-            .any(|job| job.leaving_site().is_some_and(was_here));
+        let is_moving = jobs.iter().any(|job| {
+            job.leaving_site().is_some_and(was_here)
+                || (job.new_sites().any(was_here) && is_owed_rebuild(job, survey))
+        });
         let has_data = !volume.is_incomplete() && !host.inconsistent_volumes.contains(&volume.name);
         let is_of_job = jobs.iter().any(|job| Some(job.id) == id);
         if is_moving && has_data && (id.is_none() || is_of_job) {

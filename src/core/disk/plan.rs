@@ -106,6 +106,9 @@ impl<'a> DiskPlanner<'a> {
             if !self.request.continues(&job) || self.corrects(&job)? {
                 continue;
             }
+            if self.survey.is_cancelled(&job) {
+                return Err(refusal(unfinished(&job, self.survey)));
+            }
             if let (DiskWork::Add(begun), DiskWish::Add { disk, .. }) =
                 (&mut job.work, &self.request.wish)
             {

@@ -2,12 +2,14 @@
 //! host stays connected, so no guest waits for a fence.
 
 use super::edit::FileChange;
-use super::job::{DiskJob, DiskStep, NextStep};
+use super::job::{DiskJob, DiskStep, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
+use super::permit::has_given_up;
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::former_replica::last_move_number;
 use crate::core::names::{HostName, ResourceName, has_host};
@@ -65,6 +67,39 @@ fn has_left_in_cancelled_move(job: &DiskJob, host: &HostDisks) -> bool {
         && job
             .staying_sites()
             .all(|it| has_host(&record.now_on, &it.host))
+}
+
+/// The job that takes the place of a move which is cancelled after its old host has left. Until it
+/// is done, only a job tells that host of the disk, its port and its guests.
+pub(super) fn rebuild_after_cancel(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Result<DiskJob, Note> {
+    let (resource, host) = (&job.resource, &relocation.from.host);
+    let mut staying = job.staying_sites();
+    let Some(layout) = staying.find_map(|it| survey.find(&it.host)?.own_layout(resource)) else {
+        return Err(conf_has_changed(job, survey.host(host)?));
+    };
+    Ok(DiskJob {
+        // Its volumes must not pass for those of the move.
+        id: !job.id,
+        command: OwnCommand::RebuildDisk(resource.as_str(), host).to_string(),
+        sites: layout.sites.clone(),
+        work: DiskWork::Rebuild(host.clone()),
+        ..job.clone()
+    })
+}
+
+/// Whether this is such a job, and is still needed for that.
+pub(super) fn is_owed_rebuild(job: &DiskJob, survey: &Survey) -> bool {
+    let DiskWork::Rebuild(host) = &job.work else {
+        return false;
+    };
+    survey
+        .find(host)
+        .is_some_and(|it| has_left_in_cancelled_move(job, it))
+        && !has_given_up(job, host, survey)
 }
 
 pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<NextStep, Note> {

@@ -26,6 +26,8 @@ pub(crate) struct Removal {
     pub loose_ends: Vec<DiskTask>,
     /// The job that is given up, unless it has ended on its other hosts.
     pub cancelled: Option<DiskJob>,
+    /// The job that is saved in its place.
+    pub successor: Option<DiskJob>,
     /// The saved jobs that end, each as its host has it.
     pub forgotten: Vec<(HostName, DiskJob)>,
     /// What is left for the operator.
@@ -57,6 +59,7 @@ impl Removal {
             steps: Vec::new(),
             loose_ends: Vec::new(),
             cancelled: None,
+            successor: None,
             forgotten: Vec::new(),
             advice: Vec::new(),
         }

@@ -118,6 +118,9 @@ pub(crate) struct HostDisks {
     /// The domUs that are being migrated or started.
     pub busy_domus: Vec<DomuName>,
     pub jobs: Vec<DiskJob>,
+    /// The ids of the jobs that `disk cancel` has ended there.
+    #[serde(default)]
+    pub cancelled_jobs: Vec<u32>,
     /// The `disk` command that was typed there and still runs.
     pub running_command: Option<String>,
 }
@@ -547,6 +550,13 @@ impl Survey {
         let mut jobs = Vec::from_iter(jobs.into_values());
         jobs.sort_by_key(|job| &job.domus);
         jobs
+    }
+
+    /// Whether the job is left only on hosts that have missed its `disk cancel`.
+    pub(crate) fn is_cancelled(&self, job: &DiskJob) -> bool {
+        self.hosts
+            .iter()
+            .any(|it| it.cancelled_jobs.contains(&job.id))
     }
 
     /// Whether the disk has moved away from a host since it saved the job, which has thus ended.

@@ -47,7 +47,9 @@ impl Fleet {
             for advice in &mut note.advice {
                 *advice = advice.as_seen_from(&self.here.host);
                 let is_setup = advice.command() == OwnCommand::SetupCluster.as_fix().command();
-                if is_setup && self.has_too_few_hosts_for_watchdogs() {
+                if is_setup && let Some(host) = self.member_with_only_old_copies() {
+                    *advice = advice.clone().when(msg!("{} has no old copies left", host));
+                } else if is_setup && self.has_too_few_hosts_for_watchdogs() {
                     *advice = Advice::give_up_watchdogs();
                 } else if *advice == OwnCommand::SetupCluster.as_fix() {
                     *advice = self.once_all_answer(advice.clone());
@@ -77,6 +79,21 @@ impl Fleet {
             add(subject, note);
         }
         problems
+    }
+
+    /// A set-up can neither keep such a host in the cluster, nor retire it.
+    fn member_with_only_old_copies(&self) -> Option<&HostName> {
+        let inventories = self.inventories();
+        self.cluster_reports()
+            .into_iter()
+            .map(|(host, _)| host)
+            .find(|host| {
+                let others = inventories.iter().filter(|it| it.host != **host);
+                let mut records = others.clone().flat_map(|it| &it.former_replicas);
+                let mut peers = others.flat_map(|it| &it.peers);
+                records.any(|it| it.has_old_copy && it.host.same_host(host))
+                    && !peers.any(|it| it.same_host(host))
+            })
     }
 
     /// Moves have left disks on only two members, so the next set-up drops the others.

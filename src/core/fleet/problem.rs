@@ -540,6 +540,9 @@ impl DomuProblem {
             Problem::DualPrimaryLeftEnabled(name) => {
                 msg!("dual-primary mode of {} was left enabled", name)
             }
+            Problem::StandAlone if self.must_wait => {
+                msg!("DRBD is StandAlone until the move of its disk goes on")
+            }
             Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")

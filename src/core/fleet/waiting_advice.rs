@@ -26,6 +26,7 @@ impl Domu<'_> {
                 fix: LinkFix::Rebuild(name, _),
                 ..
             } => self.has_disk_job(name),
+            Problem::StandAlone => self.is_disconnected_by_move(on),
             _ => false,
         }
     }
@@ -34,6 +35,15 @@ impl Domu<'_> {
     pub(super) fn seems_ready_to_migrate(&self) -> bool {
         let mut problems = self.problems().into_iter();
         problems.all(|it| it.problem == Problem::StartedElsewhere) && !self.has_unfinished_work()
+    }
+
+    fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        let Some(own) = hosts.iter().find(|it| it.host == *on.host) else {
+            return false;
+        };
+        let mut disks = on.disks.iter().filter(|it| it.replica.is_standalone());
+        disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
     }
 
     fn has_unfinished_work(&self) -> bool {

@@ -3,23 +3,17 @@
 
 use super::{HostProblem, Inventory};
 use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
-use crate::core::names::{DomuName, ResourceName, join, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
-
-/// The id of a job, and the number of its last run. A job that is taken up again gets another.
-pub type JobRun = (u32, u32);
 
 /// The part of a job of `disk` that other commands read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedDisk {
     #[serde(default)]
     id: u32,
-    #[serde(default)]
-    run: u32,
     pub(crate) resource: ResourceName,
     pub(crate) command: String,
     pub(crate) domus: Vec<DomuName>,
@@ -44,7 +38,7 @@ impl UnfinishedDisk {
     fn is_cancelled(&self, hosts: &[&Inventory]) -> bool {
         hosts
             .iter()
-            .any(|it| it.cancelled_disk_jobs.contains(&(self.id, self.run)))
+            .any(|it| it.cancelled_disk_jobs.contains(&self.id))
     }
 
     /// Whether the host that it leaves is back, and may have data of its own. That is a problem with
@@ -72,6 +66,32 @@ impl Inventory {
         self.unfinished_disks.iter().any(|it| it.resource == *name)
     }
 
+    /// Whether a move has disconnected the disk, and has yet to bring up its new replica.
+    pub(crate) fn awaits_new_replica(&self, name: &ResourceName, hosts: &[&Inventory]) -> bool {
+        let is_down = |site: &Site| {
+            let there = hosts.iter().find(|it| it.host.same_host(&site.host));
+            there.is_some_and(|it| !it.replica(name).is_some_and(Replica::is_up))
+        };
+        let mut records = self.former_replicas.iter();
+        self.unfinished_disks
+            .iter()
+            .filter(|it| it.resource == *name)
+            .any(|job| {
+                let Some(UnfinishedMove { from }) = &job.work.relocation else {
+                    return false;
+                };
+                records.any(|it| it.is_old_copy(name, &from.host))
+                    && job.sites.iter().any(is_down)
+                    && !job.is_held_up(hosts)
+            })
+    }
+
+    /// In the middle of a move, only the job may still name the hosts of a guest.
+    pub(crate) fn hosts_of_disk_jobs(&self) -> Vec<HostName> {
+        let sites = self.unfinished_disks.iter().flat_map(|job| &job.sites);
+        sites.map(|site| site.host.clone()).collect()
+    }
+
     fn has_written_old_copy(&self, name: &ResourceName) -> bool {
         let mut records = self.former_replicas.iter();
         let Some(own) = records.find(|it| it.is_old_copy(name, &self.host)) else {
@@ -92,8 +112,7 @@ impl Inventory {
                     "the work on the disk {} was given up without this host",
                     job.resource
                 );
-                let cancel = OwnCommand::CancelDiskJob(&job.resource)
-                    .as_fix_if(msg!("all its hosts are up"));
+                let cancel = Advice::repeat_cancel(&job.resource);
                 problems.push(HostProblem::new(what, Some(cancel)));
             } else {
                 jobs.push(job);
@@ -103,7 +122,9 @@ impl Inventory {
             let mut its_jobs = jobs.iter().filter(|job| job.command == *command);
             let disks = join(its_jobs.clone().map(|job| &job.resource), ", ");
             let what = msg!("the work on these disks is not finished: {}", disks);
-            let can_go_on = !its_jobs.any(|job| job.is_held_up(hosts));
+            let mut all_jobs = hosts.iter().flat_map(|it| &it.unfinished_disks);
+            let needs_cancel = all_jobs.any(|it| it.command == *command && it.is_cancelled(hosts));
+            let can_go_on = !needs_cancel && !its_jobs.any(|job| job.is_held_up(hosts));
             let advice = Advice::If(msg!("it was interrupted"), command.clone());
             problems.push(HostProblem::new(what, can_go_on.then_some(advice)));
         }

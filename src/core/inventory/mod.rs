@@ -18,7 +18,7 @@ mod moved_disks;
 pub mod notifier;
 pub mod xendomains;
 
-pub use disk_jobs::{JobRun, UnfinishedDisk};
+pub use disk_jobs::UnfinishedDisk;
 pub(crate) use links::hosts_that_may_have_domus;
 
 use crate::core::advice::Advice;
@@ -158,8 +158,9 @@ pub struct Inventory {
     pub former_replicas: Vec<FormerReplica>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unfinished_disks: Vec<UnfinishedDisk>,
+    /// Their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cancelled_disk_jobs: Vec<JobRun>,
+    pub cancelled_disk_jobs: Vec<u32>,
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
@@ -526,7 +527,7 @@ impl Inventory {
         Release::from_version(&self.version)
     }
 
-    /// This host, and all that its table, its state file and DRBD name.
+    /// This host, and all that its table, its state file, its disk jobs and DRBD name.
     pub fn known_hosts(&self) -> Vec<HostName> {
         let mut hosts = vec![self.host.clone()];
         // Older releases do not send `peers`.
@@ -536,7 +537,7 @@ impl Inventory {
         for host in self.peers.iter().chain(in_table).chain(members) {
             add_host(&mut hosts, host);
         }
-        for host in &hosts_that_may_have_domus(self) {
+        for host in &[hosts_that_may_have_domus(self), self.hosts_of_disk_jobs()].concat() {
             add_host(&mut hosts, host);
         }
         hosts

@@ -168,10 +168,7 @@ pub(crate) fn ask_with_optional_hosts(
 ) -> Fleet {
     // A member without disks has no peers, and may yet have to do the cluster's failover.
     let members = cluster_status::members(system);
-    // In the middle of a move, only the job may still name the hosts of a guest.
-    let sites = here.unfinished_disks.iter().flat_map(|job| &job.sites);
-    let in_jobs = Vec::from_iter(sites.map(|site| site.host.clone()));
-    let optional_hosts = &[optional_hosts, &members, &in_jobs].concat();
+    let optional_hosts = &[optional_hosts, &members, &here.hosts_of_disk_jobs()].concat();
     let mut needed = here.peers.clone();
     for host in hosts_that_may_have_domus(&here).iter().chain(also) {
         add_host(&mut needed, host);

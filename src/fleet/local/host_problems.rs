@@ -9,8 +9,8 @@ use crate::core::status_file::MigrationState;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::{health, login_sessions};
-use crate::host::store::growing_disks;
-use crate::host::store::{domu_lists, domu_notes, settings};
+use crate::host::old_copies;
+use crate::host::store::{domu_lists, growing_disks, settings};
 use crate::msg;
 use crate::system::System;
 
@@ -80,11 +80,11 @@ impl LocalStatus {
         problems.extend(self.unwritable_state_problem(system));
         let here = &self.fleet.here;
         problems.extend(here.disk_job_problems(&[]));
-        for record in &self.old_copies {
-            let configs = self.host_state.all_configs(system).iter();
-            let on_it = configs.filter(|it| it.resources.contains(&record.resource));
-            let abandoned = on_it.flat_map(|it| domu_notes::abandoned_data(system, &it.domu));
-            problems.push(HostProblem::of_old_copy(record, &Vec::from_iter(abandoned)));
+        if !self.old_copies.is_empty() {
+            let abandoned = old_copies::abandoned_by_failovers(system, &self.host_state.drbd);
+            for record in &self.old_copies {
+                problems.push(HostProblem::of_old_copy(record, &abandoned));
+            }
         }
         problems.extend(here.old_copy_problems(|_| true));
         problems.extend(here.split_disk_problems());

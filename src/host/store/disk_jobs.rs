@@ -3,8 +3,8 @@
 
 use super::audit::FileAudit;
 use super::cache;
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::inventory::{JobRun, UnfinishedDisk};
 use crate::core::message::Message;
 use crate::msg;
 use crate::system::System;
@@ -43,13 +43,13 @@ pub(crate) fn remove(system: &dyn System, name: &str) -> Result<(), Message> {
     removed.map_err(|why| msg!("{}: {}", path(name), why))
 }
 
-pub(crate) fn cancelled(system: &dyn System) -> Vec<JobRun> {
+pub(crate) fn cancelled(system: &dyn System) -> Vec<u32> {
     cache::read_latest(system, CANCELLED)
 }
 
-pub(crate) fn note_cancelled(system: &dyn System, job: JobRun) {
-    cache::update(system, CANCELLED, |all: &mut Vec<JobRun>| {
-        all.insert(0, job);
+pub(crate) fn note_cancelled(system: &dyn System, id: u32) {
+    cache::update(system, CANCELLED, |all: &mut Vec<u32>| {
+        all.insert(0, id);
         all.truncate(MOST_CANCELLED);
     });
 }

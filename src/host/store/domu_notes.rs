@@ -275,6 +275,13 @@ pub(crate) fn abandoned_data(system: &dyn System, domu: &DomuName) -> Vec<Abando
     read(system, domu).unwrap_or_default().abandoned
 }
 
+pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
+    all(system)
+        .into_values()
+        .flat_map(|notes| notes.abandoned)
+        .collect()
+}
+
 /// An error is only logged.
 pub(in crate::host) fn set_fork(
     system: &dyn System,

@@ -8,12 +8,13 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::names::{ResourceName, join};
+use crate::core::names::{ResourceName, join, unique};
 use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
 use crate::core::status_file::MigrationState;
+use crate::core::storage::own_resources_of;
 use crate::msg;
 
 /// The proof that DRBD's view of the peers gives, or why it gives none.
@@ -136,16 +137,29 @@ fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host
     let home = visit.map(|entry| entry.home.as_ref().unwrap_or(&entry.host));
     let has_its_disks = |peer: &Peer| peer.volumes.iter().all(|it| !it.disk.is_lost());
     let (mut dead, mut living_home) = (Vec::new(), None);
-    if let Some(replica) = facts.replica(&configured.resource) {
-        for link in links(replica, Some(configured)) {
+    // Between two moves, its other disks have other peers.
+    for name in [&configured.resource]
+        .into_iter()
+        .chain(own_resources_of(facts.disks))
+    {
+        let Some(replica) = facts.replica(name) else {
+            continue;
+        };
+        for link in links(
+            replica,
+            facts.configured.iter().find(|it| it.resource == *name),
+        ) {
             if !link.is_connected() && absent::answer_of(facts, &link).is_none() {
                 dead.extend(link.host().cloned());
-            } else if link.is_connected() && link.peer.is_some_and(has_its_disks) {
+            } else if *name == configured.resource
+                && link.is_connected()
+                && link.peer.is_some_and(has_its_disks)
+            {
                 living_home = living_home.or(home.filter(|home| link.leads_only_to(home)));
             }
         }
     }
-    let advice = Advice::failover_without(host, &dead, facts.domu);
+    let advice = Advice::failover_without(host, &unique(dead), facts.domu);
     match living_home {
         Some(home) => advice.on(home),
         None => advice,

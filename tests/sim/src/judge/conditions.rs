@@ -56,6 +56,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         fleet.resource(name).filter(|it| it.on.contains_key(host))
     });
     match (pattern.as_str(), resource) {
+        ("HOST is up and it should run", _) => {
+            gladly_if(truth::is_on(fleet, host) && could_run(fleet, command))
+        }
         ("it should run", _) => gladly_if(could_run(fleet, command)),
         (
             "it should run here"
@@ -122,6 +125,16 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         ("the disk has been replaced", Some(resource)) => resource.on[host].blank.into(),
         ("the disk of HOST is sound", Some(resource)) => {
             (resource.on[host].role == Role::Primary && truth::is_whole(fleet)).into()
+        }
+        ("all these disks have been replaced", _) => {
+            let mut disks = command
+                .split(' ')
+                .filter_map(|name| fleet.replica(host, name));
+            disks.all(|it| it.blank).into()
+        }
+        ("HOST has the best data that is left", Some(resource)) => {
+            let mut others = resource.on.iter().filter(|(other, _)| *other != host);
+            (truth::is_whole(fleet) && others.all(|(_, it)| !copies::is_whole(it))).into()
         }
         ("HOST is StandAlone", Some(resource)) => {
             let replica = &resource.on[host];
