@@ -112,6 +112,12 @@ impl Advice {
         OwnCommand::RebuildDisk(disk, host).as_fix_if(condition)
     }
 
+    /// Makes a replica UpToDate that DRBD can compare with no other.
+    pub(crate) fn accept_data_of(name: &ResourceName, host: &HostName) -> Advice {
+        let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
+        Advice::If(msg!("{} has the best data that is left", host), accept).on(host)
+    }
+
     /// For a job that is left on a host which has missed its `disk cancel`.
     pub(crate) fn repeat_cancel(name: &ResourceName) -> Advice {
         OwnCommand::CancelDiskJob(name).as_fix_if(msg!("all its hosts are up"))
@@ -195,12 +201,14 @@ impl Advice {
     }
 
     /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
-    /// result ends the maintenance first. Advice has only one condition, so an `If` loses its own.
+    /// result ends the maintenance first.
     pub(crate) fn after_maintenance(self) -> Advice {
+        let is_over = msg!("the maintenance is over");
+        let end = vec![OwnCommand::EndMaintenance.to_string()];
         match self {
-            Advice::Fix(command) | Advice::If(_, command) => {
-                let commands = format!("{}; {command}", OwnCommand::EndMaintenance);
-                Advice::If(msg!("the maintenance is over"), commands)
+            Advice::Fix(_) => self.when(is_over).preceded_by(end),
+            Advice::If(own, command) => {
+                Advice::If(msg!("{}, and {}", is_over, own), command).preceded_by(end)
             }
             Advice::On(host, advice) => advice.after_maintenance().on(&host),
             other => other,

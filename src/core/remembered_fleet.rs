@@ -38,7 +38,7 @@ struct RememberedHost {
     /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<String>,
-    /// For its domUs whose last mark there is a `start`, that serial. They drop this too.
+    /// For the domUs whose last mark there is a `start`, that serial. They drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
     /// The domUs that it has run while a host without their disks had a guest of the same name. Only
@@ -161,15 +161,14 @@ impl RememberedFleet {
         }
     }
 
-    /// Notes which of the host's domUs were started by a command, by its `marks`.
+    /// Notes which domUs were started by a command, by the host's `marks`. A standby may be the only
+    /// one to know that, even after the domU has ended there.
     pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
         let record = self.0.entry(host.clone()).or_default();
-        let mut starts = BTreeMap::new();
-        for domu in record.domus.iter().chain(&record.down) {
-            if let Some(mark) = marks.get(domu).filter(|mark| !mark.off) {
-                starts.insert(domu.clone(), mark.serial);
-            }
-        }
+        let started = marks.iter().filter(|(_, mark)| !mark.off);
+        let starts = started
+            .map(|(domu, mark)| (domu.clone(), mark.serial))
+            .collect();
         if record.starts != starts {
             record.serial = record.serial.saturating_add(1);
             record.starts = starts;
@@ -243,7 +242,7 @@ impl RememberedFleet {
         namesakes
     }
 
-    /// Whether the host was last seen with the domU, after a `start` that is newer than this `stop`.
+    /// Whether the host was last seen with a `start` of the domU that is newer than this `stop`.
     pub(crate) fn has_started_since(
         &self,
         host: &HostName,
@@ -251,11 +250,10 @@ impl RememberedFleet {
         stop: &StopMark,
     ) -> bool {
         self.records_of(host).any(|record| {
-            record.wants(domu)
-                && record
-                    .starts
-                    .get(domu)
-                    .is_some_and(|serial| *serial > stop.serial)
+            record
+                .starts
+                .get(domu)
+                .is_some_and(|serial| *serial > stop.serial)
         })
     }
 
@@ -320,16 +318,17 @@ impl RememberedFleet {
     }
 
     pub(crate) fn forget_domu(&mut self, domu: &DomuName) {
-        for host in self.hosts_with(domu) {
+        for host in Vec::from_iter(self.0.keys().cloned()) {
             self.forget_domu_on(&host, domu);
         }
     }
 
     pub(crate) fn forget_domu_on(&mut self, host: &HostName, domu: &DomuName) {
         for (name, record) in &mut self.0 {
-            if name.same_host(host) && record.wants(domu) {
+            if name.same_host(host) && (record.wants(domu) || record.starts.contains_key(domu)) {
                 record.domus.retain(|other| other != domu);
                 record.down.retain(|other| other != domu);
+                record.starts.remove(domu);
                 record.serial = record.serial.saturating_add(1);
             }
         }

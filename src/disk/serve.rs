@@ -146,6 +146,10 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         DiskOrder::Save(jobs) => save(system, jobs)?,
         DiskOrder::Forget(jobs) => {
             for job in jobs.iter().filter(|job| is_saved(system, job)) {
+                // Its host may be away, and has no other record that would tell it of this.
+                if job.follows.is_some() {
+                    disk_jobs::note_cancelled(system, job.id);
+                }
                 end_job(system, job)?;
             }
         }

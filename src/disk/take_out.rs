@@ -14,7 +14,7 @@ use crate::core::message::ToMessage;
 use crate::core::names::{HostName, ResourceName, unique};
 use crate::msg;
 
-/// `None`: `ALL`.
+/// `None`: `ALL`, which spares the rebuilds that an earlier `cancel` has saved.
 pub(super) fn cancel(
     hosts: &mut DiskHosts<'_>,
     name: Option<&ResourceName>,
@@ -22,7 +22,10 @@ pub(super) fn cancel(
 ) -> CommandResult {
     let survey = &hosts.survey;
     let disks = name.map(|name| survey.disks_called(name));
-    let is_meant = |job: &DiskJob| disks.as_ref().is_none_or(|it| it.contains(&job.resource));
+    let is_meant = |job: &DiskJob| match &disks {
+        Some(disks) => disks.contains(&job.resource),
+        None => job.follows.is_none(),
+    };
     let removals = cancel::plan(is_meant, survey)
         .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
     if let Some(name) = name.filter(|_| removals.is_empty())

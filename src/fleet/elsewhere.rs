@@ -64,6 +64,10 @@ pub(crate) fn advice_to_send_home(
     let advice = ask_home(context, domu, home, |on_host| {
         let unfinished = on_host.state_entry.filter(|it| it.is_unfinished());
         let recover = unfinished.map(|_| OwnCommand::Recover(domu).to_string());
+        if on_host.is_in_maintenance {
+            let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should go home"));
+            return on_host.advice_to_bring_here(reverse.preceded_by(Vec::from_iter(recover)));
+        }
         migrate.clone().preceded_by(Vec::from_iter(recover))
     });
     advice.unwrap_or(migrate)

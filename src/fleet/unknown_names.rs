@@ -194,6 +194,11 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
     if has_host(&here.remembered.other_hosts(&here.host), host) {
         return Ok(());
     }
+    // Until it is retired, a replaced host can still be switched off.
+    let mut former = here.former_replicas.iter();
+    if former.any(|it| it.host.same_host(host) && it.may_run_a_domu(&here.host)) {
+        return Ok(());
+    }
     let text = match most_similar(host.as_str(), &known) {
         Some(similar) => msg!("host '{}' not found. Did you mean {}?", host, similar),
         None => msg!(

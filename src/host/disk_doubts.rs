@@ -8,7 +8,7 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::{DomuName, unique};
+use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{
@@ -146,4 +146,16 @@ pub(super) fn unverified_disks(
         found.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
     }
     found
+}
+
+/// The host of that replica, as far as this host alone can tell.
+pub(super) fn differing_writer(system: &dyn System, snapshot: &DomuSnapshot) -> Option<HostName> {
+    snapshot.replicas.iter().find_map(|here| {
+        let name = &here.replica.resource;
+        let is_owed = growing_disks::owed_verify(system, name).is_some();
+        match DiskDoubt::unverified(here, is_owed, || last_writers::read(system).remove(name))? {
+            DiskDoubt::Unverified(_, writer) => Some(writer),
+            _ => None,
+        }
+    })
 }

@@ -135,7 +135,7 @@ is_true() { # condition host-of-the-command domU
 	'it is running only here' | 'it is running there') [ -n "$running" ] && [ "$running" != "$host" ] ;;
 	'it should run' | 'it should run here' | *' should run at home' | 'it should go home' | *' last writes may be lost') true ;;
 	'the resync is over' | 'it does not arrive' | 'it stays paused' | 'it was not paused on purpose' | 'a start was interrupted') true ;;
-	'it is not being saved or migrated by hand' | 'nothing uses it' | 'it is over' | 'the maintenance is over' | *' stays up' | 'it--incoming on HOST is the wrong domain') true ;;
+	'it is not being saved or migrated by hand' | 'nothing uses it' | 'it is over' | 'the maintenance is over'* | *' stays up' | 'it--incoming on HOST is the wrong domain') true ;;
 	'its home is another host' | 'its console is of no more use' | 'its memory need not be examined') true ;;
 	'you do not keep it as a backup' | 'the resync has finished' | 'the disk is in order') true ;;
 	'it was only disconnected by hand' | 'the newer data cannot be rescued' | 'the disk has been replaced') false ;;

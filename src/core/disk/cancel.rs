@@ -5,14 +5,15 @@ use super::domus::rest_of_home_tasks;
 use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::{has_final_conf, volume_tasks};
 use super::permit::has_given_up;
-use super::rebuild::{is_owed_rebuild, rebuild_after_cancel};
-use super::relocate::permit;
+use super::rebuild::rebuild_after_cancel;
+use super::relocate::{have_all_switched, permit};
 use super::removal::{Removal, check_is_unused};
 use super::survey::Survey;
 use super::volume::VolumeName;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::names::HostName;
+use crate::core::names::{DomuName, HostName};
+use crate::core::notes;
 use crate::core::size::Size;
 use crate::msg;
 
@@ -31,7 +32,7 @@ pub(crate) fn plan(
         }
         let headline = msg!("Give up for {}: {}", job.resource, job.command);
         let mut removal = Removal::new(headline, &job.resource, job.id);
-        if current.contains(&job) {
+        if current.contains(&job) || job.follows.is_some() {
             take_back(job, &mut removal, survey).map_err(|why| with_way_on(why, job, survey))?;
             removal.cancelled = Some(job.clone());
         }
@@ -53,11 +54,14 @@ fn is_spared(job: &DiskJob, survey: &Survey) -> bool {
     let saved = survey.hosts.iter().flat_map(|host| &host.jobs);
     let mut others = saved.filter(|it| it.resource == job.resource && it.id != job.id);
     !survey.is_cancelled(job)
-        && others.any(|it| survey.is_cancelled(it) || is_owed_rebuild(job, survey))
+        && others.any(|it| survey.is_cancelled(it) || job.follows == Some(it.id))
 }
 
-/// The advice to give up the job, unless that would be refused.
+/// The advice to give up the job, unless that would be refused or leave a single copy.
 pub(crate) fn advice(job: &DiskJob, survey: &Survey) -> Option<Advice> {
+    if job.follows.is_some() {
+        return None;
+    }
     plan(|it| it.resource == job.resource, survey).ok()?;
     Some(OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")))
 }
@@ -78,11 +82,20 @@ fn with_way_on(why: Note, job: &DiskJob, survey: &Survey) -> Note {
 fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
     match &job.work {
         DiskWork::Add(_) => take_back_add(job, removal, survey)?,
+        DiskWork::Rebuild(host) if job.follows.is_some() => {
+            give_up_owed_rebuild(job, host, removal, survey)?
+        }
         // The other hosts have given it up, and the disk may have changed since.
-        DiskWork::Grow(_) | DiskWork::Rebuild(_) if survey.is_cancelled(job) => {}
-        DiskWork::Move(_) if survey.is_cancelled(job) => leave_new_volumes(job, removal, survey)?,
-        DiskWork::Rebuild(host) if is_owed_rebuild(job, survey) => {
-            return Err(msg!("without it, {} would no longer know of the disk", host).into());
+        DiskWork::Grow(_) if survey.is_cancelled(job) => {}
+        DiskWork::Move(relocation) if survey.is_cancelled(job) => {
+            let from = &relocation.from.host;
+            if !relocation.is_cleanup
+                && !has_cancelled(job, from, survey)
+                && !has_given_up(job, from, survey)
+            {
+                settle_old_host(job, relocation, removal, survey)?;
+            }
+            leave_new_volumes(job, removal, survey)?
         }
         DiskWork::Grow(size) => check_has_not_grown(job, *size, survey)?,
         DiskWork::Move(relocation) if !relocation.is_cleanup => {
@@ -172,32 +185,15 @@ fn take_back_move(
             from: to,
             to: Some(from),
         };
+        // Until drbd.conf names the new host, there is nothing to move from it.
+        let can_go_back = have_all_switched(job, survey);
         return Err(Note::new(
             msg!("{} has taken the place of {} already", to, from),
-            [onward.as_fix_if(msg!("the replica is to go back"))],
+            can_go_back.then(|| onward.as_fix_if(msg!("the replica is to go back"))),
         ));
     }
     settle_homes(job, relocation, removal, survey)?;
-    if let Some(old) = old.filter(|it| it.own_layout(resource).is_none()) {
-        // Only the job tells that the old volumes may be the last whole copy.
-        let permit = permit(job, from, survey)
-            .map_err(|why| Note::new(why.what, [OwnCommand::Disks.as_see()]))?;
-        // That step may have ended before the kernel, or before its record.
-        if old.can_rehearse {
-            removal.loose_ends.push((from.clone(), permit.leave(None)));
-        } else if old.in_kernel.names.contains(resource.as_str()) {
-            return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
-        }
-        let rebuild = rebuild_after_cancel(job, relocation, survey)?;
-        removal.advice.push(Advice::Then(rebuild.command.clone()));
-        removal.successor = Some(rebuild);
-        removal.headline = msg!(
-            "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
-            removal.headline,
-            from,
-            resource
-        );
-    }
+    settle_old_host(job, relocation, removal, survey)?;
     leave_new_volumes(job, removal, survey)
 }
 
@@ -238,4 +234,89 @@ fn settle_homes(
         }
     }
     Ok(())
+}
+
+/// If the old host has begun to leave, completes that, and saves the rebuild of its replica.
+fn settle_old_host(
+    job: &DiskJob,
+    relocation: &Relocation,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let (resource, from) = (&job.resource, &relocation.from.host);
+    let Some(old) = survey
+        .find(from)
+        .filter(|it| it.own_layout(resource).is_none())
+    else {
+        return Ok(());
+    };
+    for site in job.staying_sites() {
+        survey.host(&site.host)?;
+    }
+    match permit(job, from, survey) {
+        // That step may have ended before the kernel, or before its record.
+        Ok(permit) if old.can_rehearse => {
+            removal.loose_ends.push((from.clone(), permit.leave(None)))
+        }
+        Ok(_) if old.in_kernel.names.contains(resource.as_str()) => {
+            return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
+        }
+        Ok(_) => {}
+        // The move cannot go on, and the rebuild keeps the old volumes in reserve.
+        Err(_) if survey.is_cancelled(job) => {}
+        Err(why) => return Err(Note::new(why.what, [OwnCommand::Disks.as_see()])),
+    }
+    let rebuild = rebuild_after_cancel(job, relocation, survey)?;
+    removal.advice.push(Advice::Then(rebuild.command.clone()));
+    removal.successor = Some(rebuild);
+    removal.headline = msg!(
+        "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
+        removal.headline,
+        from,
+        resource
+    );
+    Ok(())
+}
+
+/// Without that job, `host` would raise no alarm for the guests. So they have to be stopped first.
+fn give_up_owed_rebuild(
+    job: &DiskJob,
+    host: &HostName,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let there = survey.find(host);
+    if there.is_some_and(|it| it.own_layout(&job.resource).is_some()) {
+        return Ok(());
+    }
+    let wanted = job.domus.iter().find(|domu| is_wanted(domu, survey));
+    if let Some(domu) = wanted
+        && !survey.is_cancelled(job)
+        && !has_given_up(job, host, survey)
+    {
+        return Err(msg!(
+            "{} would no longer notice if {} is down. Stop that domU first.",
+            host,
+            domu
+        )
+        .into());
+    }
+    let Some(there) = there else {
+        return Ok(());
+    };
+    let volumes = job.new_sites().flat_map(|site| &site.volumes);
+    let mut names = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+    names.retain(|name| there.can_leave_behind(name, job.id) && !there.is_below_drbd(name));
+    let is_defined = false;
+    removal.take_from(there, names, is_defined)
+}
+
+/// It has been neither stopped nor forgotten.
+fn is_wanted(domu: &DomuName, survey: &Survey) -> bool {
+    let mut records = survey
+        .hosts
+        .iter()
+        .filter_map(|it| Some(it.domu(domu)?.records));
+    let mark = notes::newest(records.clone().filter_map(|it| it.mark.as_ref()));
+    !mark.is_some_and(|it| it.off) && records.any(|it| it.config.is_some())
 }

@@ -31,6 +31,9 @@ pub(crate) struct DiskJob {
     /// What `--size +…` has asked for. `command` has the whole size, so it can be repeated safely.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grows_by: Option<Size>,
+    /// For a rebuild that `disk cancel` has saved: the id of the cancelled move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,6 @@
 //! whole copy of a disk.
 
 use super::permit::{DiskCopy, may_give_up};
-use super::rebuild::is_owed_rebuild;
 use super::survey::{HostDisks, Survey};
 use super::volume::{LvmVolume, VolumeName};
 use crate::core::command::OwnCommand;
@@ -68,9 +67,16 @@ impl LeftVolumes {
             |site: &Site| site.host == host.host && names_of(site).any(|it| it == original);
         let is_moving = jobs.iter().any(|job| {
             job.leaving_site().is_some_and(was_here)
-                || (job.new_sites().any(was_here) && is_owed_rebuild(job, survey))
+                || (job.new_sites().any(was_here)
+                    && job.follows.is_some()
+                    && !volume.was_made_by(job.id))
         });
-        let has_data = !volume.is_incomplete() && !host.inconsistent_volumes.contains(&volume.name);
+        // A job is cancelled only before a replica is copied to its volume.
+        let is_unused =
+            id.is_some_and(|id| volume.was_made_by(id) && host.cancelled_jobs.contains(&id));
+        let has_data = !is_unused
+            && !volume.is_incomplete()
+            && !host.inconsistent_volumes.contains(&volume.name);
         let is_of_job = jobs.iter().any(|job| Some(job.id) == id);
         if is_moving && has_data && (id.is_none() || is_of_job) {
             return self.add_reserve(host, volume.name.path());

@@ -1,10 +1,12 @@
 //! What `xen-migrate disk` lists. It is also the output of `--json`.
 
+use super::job::DiskJob;
 use super::job::NextStep;
 use super::left_volumes::LeftVolumes;
 use super::new_replica::resync_of;
 use super::resync::Pace;
 use super::survey::Survey;
+use crate::core::command::OwnCommand;
 use crate::core::drbd::Disk;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::message::Message;
@@ -61,7 +63,12 @@ impl DiskListing {
         let mut listing = DiskListing {
             version: 1,
             left: LeftVolumes::of(survey),
-            unfinished: unique(survey.jobs().iter().map(|job| job.command.clone())),
+            unfinished: unique(
+                survey
+                    .jobs()
+                    .iter()
+                    .map(|job| command_that_ends(job, survey)),
+            ),
             ..DiskListing::default()
         };
         for layout in survey.disks() {
@@ -126,4 +133,11 @@ fn listed_disk(layout: &ResourceLayout, survey: &Survey) -> ListedDisk {
         });
     }
     listed
+}
+
+fn command_that_ends(job: &DiskJob, survey: &Survey) -> String {
+    if survey.is_cancelled(job) {
+        return OwnCommand::CancelDiskJob(&job.resource).to_string();
+    }
+    job.command.clone()
 }

@@ -136,12 +136,15 @@ impl<'a> DiskPlanner<'a> {
             {
                 relocate::permit(&job, &old.host, self.survey).map_err(refusal)?;
             }
+            // An interrupted `disk cancel` leaves both a move and the rebuild in its place.
+            let mut twins = Vec::from_iter(self.other_jobs_on(&job).cloned());
+            twins.retain(|it| it.follows == Some(job.id) || job.follows == Some(it.id));
             // What is in the way now may pass, as after a boot. The run waits for that.
             self.plan.jobs.push(PlannedJob {
                 is_resumed: true,
                 volume_tasks: self.volume_tasks(&job).unwrap_or_default(),
                 file_changes: conf_changes(&job, self.survey).unwrap_or_default(),
-                replaced: Vec::new(),
+                replaced: twins,
                 job,
             });
         }
@@ -438,6 +441,7 @@ impl<'a> DiskPlanner<'a> {
             work,
             is_watched: true,
             grows_by: None,
+            follows: None,
         }
     }
 

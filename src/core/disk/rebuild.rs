@@ -6,7 +6,6 @@ use super::job::{DiskJob, DiskStep, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
-use super::permit::has_given_up;
 use super::survey::{HostDisks, Survey};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -49,8 +48,21 @@ pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -
     // A Consistent source may lack what the lost replica had, unless a move has let that one go.
     if has_left_in_cancelled_move(job, target) {
         check_source(job, survey, Replica::may_be_newest)?;
-    } else {
-        check_source(job, survey, Replica::is_up_to_date)?;
+    } else if let Err(mut why) = check_source(job, survey, Replica::is_up_to_date) {
+        // If the disk has moved on from the target, the others may have only old copies.
+        if target.former_replica(&job.resource, host).is_some() {
+            return Err(why);
+        }
+        for source in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
+            if source
+                .replica(&job.resource)
+                .is_some_and(Replica::may_be_newest)
+            {
+                why.advice
+                    .push(Advice::accept_data_of(&job.resource, &source.host));
+            }
+        }
+        return Err(why);
     }
     survey.check_domus_are_at_rest(job)
 }
@@ -83,23 +95,13 @@ pub(super) fn rebuild_after_cancel(
     };
     Ok(DiskJob {
         // Its volumes must not pass for those of the move.
-        id: !job.id,
+        id: !job.id.wrapping_add(job.run),
+        follows: Some(job.id),
         command: OwnCommand::RebuildDisk(resource.as_str(), host).to_string(),
         sites: layout.sites.clone(),
         work: DiskWork::Rebuild(host.clone()),
         ..job.clone()
     })
-}
-
-/// Whether this is such a job, and is still needed for that.
-pub(super) fn is_owed_rebuild(job: &DiskJob, survey: &Survey) -> bool {
-    let DiskWork::Rebuild(host) = &job.work else {
-        return false;
-    };
-    survey
-        .find(host)
-        .is_some_and(|it| has_left_in_cancelled_move(job, it))
-        && !has_given_up(job, host, survey)
 }
 
 pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<NextStep, Note> {

@@ -301,11 +301,11 @@ fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Adv
             return Some(OwnCommand::Stop(domu).as_fix_if(consent).on(from));
         }
         if survey.find(to).is_some_and(|it| it.is_in_maintenance) {
-            return Some(Advice::Do(msg!(
-                "Migrate {} to {} when the maintenance there is over.",
-                domu,
-                to
-            )));
+            return Some(
+                OwnCommand::EndMaintenance
+                    .as_fix_if(msg!("the maintenance is over"))
+                    .on(to),
+            );
         }
         for end in [from, to] {
             let entry = survey
@@ -369,7 +369,7 @@ pub(super) fn check_has_moved(
     Err(Note::new(what, advice))
 }
 
-fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
+pub(super) fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
     job.staying_sites().all(|site| {
         survey
             .find(&site.host)

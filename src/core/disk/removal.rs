@@ -52,6 +52,7 @@ impl Removal {
             work: DiskWork::Add(nothing),
             is_watched: true,
             grows_by: None,
+            follows: None,
         };
         Removal {
             headline,

@@ -206,6 +206,17 @@ impl Fleet {
                 msg!("its fencing is disabled or its resource is missing, so nothing fails over");
             notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
         }
+        // Each host counts the votes by its own file, as an interrupted set-up has left it.
+        let mut members = reports.iter().flat_map(|(_, it)| &it.members);
+        let is_disputed = |host: &&HostName| {
+            reports
+                .iter()
+                .any(|(_, it)| !it.members.is_empty() && !has_host(&it.members, host))
+        };
+        if let Some(host) = members.find(is_disputed) {
+            let what = msg!("only some hosts have {} in corosync.conf", host);
+            notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+        }
         let unprotected_hosts = self.members_where(|report| !report.unprotected.is_empty());
         if !unprotected_hosts.is_empty() {
             let mut resources: Vec<&ResourceName> =

@@ -53,16 +53,16 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
     } else {
         OwnCommand::StartAsAtBoot(domu.name)
     };
-    // The host would refuse the start. Advice has only one condition, and here it is that the
-    // maintenance is over, whatever the reason why the domU is down.
-    if domu.is_in_maintenance {
-        return start.as_fix().after_maintenance();
-    }
-    if matches!(domu.why, WhyDown::Unexpected) {
+    let advice = if matches!(domu.why, WhyDown::Unexpected) {
         start.as_fix()
     } else {
         start.as_fix_if(should_run)
+    };
+    // The host would refuse the start.
+    if domu.is_in_maintenance {
+        return advice.after_maintenance();
     }
+    advice
 }
 
 impl<'a> DownDomu<'a> {
@@ -103,6 +103,9 @@ impl DomuOnHost<'_> {
             return failover
                 .as_fix_if(msg!("the failed disk has no newer data"))
                 .on(host);
+        }
+        if let Some(writer) = self.snapshot.and_then(|it| it.differing_writer.as_ref()) {
+            return how_to_start(DownDomu::on_this_host(name, WhyDown::MaybeOnPurpose)).on(writer);
         }
         let why = match self.sent_to() {
             Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),

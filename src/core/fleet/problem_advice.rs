@@ -417,9 +417,7 @@ fn choose_older_disk(
 ) -> Vec<Advice> {
     let mut advice = Vec::from_iter(attach);
     for host in outdated {
-        let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
-        let keep = msg!("{} has the best data that is left", host);
-        advice.push(Advice::If(keep, accept).on(host));
+        advice.push(Advice::accept_data_of(name, host));
     }
     advice
 }

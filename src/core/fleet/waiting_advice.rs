@@ -17,7 +17,12 @@ impl Domu<'_> {
                     self.location,
                     Location::Unknown(_) | Location::ByStateFile(_)
                 );
-                self.is_in_migration() || (is_unseen && !self.may_only_be_on_dead_hosts())
+                // A host without its disks takes no mark.
+                let is_moving = on.disks.is_empty() && self.has_unfinished_work();
+                is_moving
+                    || self.state_entries().any(StateEntry::is_unfinished)
+                    || self.is_in_migration()
+                    || (is_unseen && !self.may_only_be_on_dead_hosts())
             }
             Problem::RunningButKeptOff
             | Problem::MissedStart { .. }

@@ -165,6 +165,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         wire_abilities: None,
         notes: Some(Default::default()),
         uncompared_disks: Vec::new(),
+        differing_writer: None,
         was_shut_down: false,
         listed_homes: vec![],
         old_data: Vec::new(),

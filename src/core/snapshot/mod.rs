@@ -213,6 +213,9 @@ pub struct DomuSnapshot {
     /// For a domU that is down: the resources on which a peer's failed disk may have newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uncompared_disks: Vec<ResourceName>,
+    /// For a domU that is down: the host where it last ran, if a disk here may differ from that one's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub differing_writer: Option<HostName>,
     /// The domU has run here, at its home, since the host booted, and has ended without a
     /// migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

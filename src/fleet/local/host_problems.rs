@@ -10,14 +10,18 @@ use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::{health, login_sessions};
 use crate::host::old_copies;
-use crate::host::store::{domu_lists, growing_disks, settings};
+use crate::host::store::{domu_lists, growing_disks, settings, write_probe};
 use crate::msg;
 use crate::system::System;
 
 impl LocalStatus {
-    /// All of them: those of the setup, of the stray replicas and of the table.
+    /// All of them: those of the setup, of `/run`, of the stray replicas and of the table.
     pub(super) fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.setup_problems(system);
+        if let Some(why) = write_probe::why_unwritable(system, "/run") {
+            let what = msg!("/run cannot be written ({}), so no domU can start", why);
+            problems.push(HostProblem::new(what, None));
+        }
         for stray in self.stray_replica_problems(system) {
             problems.push(HostProblem {
                 resource: Some(stray.resource),

@@ -7,6 +7,7 @@ use std::path::Path;
 pub(crate) fn why_unwritable(system: &dyn System, folder: &str) -> Option<String> {
     let probe = Path::new(folder).join("xen-drbd-probe");
     let written = system.replace(&probe, b"\n");
-    let removed = written.and_then(|()| system.remove(&probe));
-    removed.err().map(|why| why.to_string())
+    // A simultaneous probe may have removed it.
+    let _ = system.remove(&probe);
+    written.err().map(|why| why.to_string())
 }

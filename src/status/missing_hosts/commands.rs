@@ -29,7 +29,8 @@ pub(super) fn failover_commands(
     }
     let startable = startable_orphans(orphans);
     if startable.is_empty() {
-        return Vec::new();
+        // Likewise for one that may have been stopped on purpose.
+        return Vec::from_iter((!orphans.maybe_kept_off.is_empty()).then_some(failover_all));
     }
     let may_all_lack_writes = startable
         .iter()

@@ -116,6 +116,7 @@ impl HostState {
             ahead_of_absent_hosts: Vec::new(),
             old_data: Vec::new(),
             uncompared_disks: Vec::new(),
+            differing_writer: None,
             was_shut_down: false,
             crash: None,
             is_rebooting: false,

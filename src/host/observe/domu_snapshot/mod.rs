@@ -25,6 +25,7 @@ use crate::core::placement::HostRecords;
 use crate::core::snapshot::{Crash, DomuSnapshot};
 use crate::core::xen::Toolstack;
 use crate::drbd;
+use crate::host::disk_doubts::differing_writer;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, generations};
 use crate::host::outlived_disks::uncompared_disks;
@@ -207,6 +208,7 @@ impl HostState {
         }
         if snapshot.seems_stopped_everywhere() {
             snapshot.uncompared_disks = uncompared_disks(system, &self.drbd, snapshot);
+            snapshot.differing_writer = differing_writer(system, snapshot);
         }
         // A guest that reboots has no running domain for a moment, and must not count as stopped.
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl

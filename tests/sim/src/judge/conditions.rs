@@ -74,6 +74,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
             | "its console is of no more use"
             | "it has, or you are unsure"
             | "the maintenance is over"
+            | "the maintenance is over, and it should run"
+            | "the maintenance is over, and it should run at home"
+            | "the maintenance is over, and it should go home"
             | "it is over"
             | "the work is done",
             _,
@@ -103,6 +106,7 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         ("it should run on HOST", _) => gladly_if(truth::is_healthy(fleet)),
         (
             "HOST is to be its standby"
+            | "HOST is to be its home"
             | "it is retired"
             | "the two hosts with disks are to go on alone, without watchdogs",
             _,
@@ -134,7 +138,9 @@ pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer 
         }
         ("HOST has the best data that is left", Some(resource)) => {
             let mut others = resource.on.iter().filter(|(other, _)| *other != host);
-            (truth::is_whole(fleet) && others.all(|(_, it)| !copies::is_whole(it))).into()
+            (truth::is_whole(fleet)
+                && others.all(|(_, it)| it.is_undefined || !copies::is_whole(it)))
+            .into()
         }
         ("HOST is StandAlone", Some(resource)) => {
             let replica = &resource.on[host];

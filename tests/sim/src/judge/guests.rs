@@ -94,8 +94,11 @@ impl Fleet {
     pub(crate) fn note_command(&mut self, ran: &Ran) {
         // The guest's writes show only its first start on a disk.
         for (name, guest) in self.guests.clone() {
-            let has_started = ran.command == format!("xen-migrate start {name}")
-                && ran.out.contains("is now running");
+            let is_start = ran.command == format!("xen-migrate start {name}")
+                || ran
+                    .command
+                    .starts_with(&format!("xen-migrate failover {name} "));
+            let has_started = is_start && ran.out.contains("is now running");
             if (guest.wish == Wish::Off || has_started)
                 && let Some(host) = truth::runs_on(self, &name).map(String::from)
             {
