@@ -1,19 +1,16 @@
 //! `disk cancel`: gives up an unfinished job, if the disk is in order without the rest of it.
 
+use super::cancel_move::{give_up_owed_rebuild, settle_old_host, take_back_move};
 use super::checks::how_to_finish;
-use super::domus::rest_of_home_tasks;
-use super::job::{DiskJob, DiskWork, Relocation};
-use super::new_replica::{has_final_conf, volume_tasks};
+use super::job::{DiskJob, DiskWork};
+use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
-use super::rebuild::rebuild_after_cancel;
-use super::relocate::{have_all_switched, permit};
 use super::removal::{Removal, check_is_unused};
 use super::survey::Survey;
 use super::volume::VolumeName;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes;
+use crate::core::names::HostName;
 use crate::core::size::Size;
 use crate::msg;
 
@@ -99,7 +96,8 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
         }
         DiskWork::Grow(size) => check_has_not_grown(job, *size, survey)?,
         DiskWork::Move(relocation) if !relocation.is_cleanup => {
-            take_back_move(job, relocation, removal, survey)?
+            take_back_move(job, relocation, removal, survey)?;
+            leave_new_volumes(job, removal, survey)?
         }
         // These only work on a copy that does not count.
         DiskWork::Move(_) | DiskWork::Rebuild(_) => {}
@@ -161,162 +159,4 @@ fn check_has_not_grown(job: &DiskJob, size: Size, survey: &Survey) -> Result<(),
         }
     }
     Ok(())
-}
-
-fn take_back_move(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let (resource, from, to) = (&job.resource, &relocation.from.host, &relocation.to);
-    let old = survey.find(from);
-    // A staying host changes nothing before the old one has left.
-    let is_untouched = old.is_some_and(|it| it.own_layout(resource).is_some())
-        && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
-    for site in job.staying_sites() {
-        if !(is_untouched && survey.counts_as_dead(&site.host)) {
-            survey.host(&site.host)?;
-        }
-    }
-    if has_given_up(job, from, survey) {
-        let onward = OwnCommand::MoveDisk {
-            name: resource.as_str(),
-            from: to,
-            to: Some(from),
-        };
-        // Until drbd.conf names the new host, there is nothing to move from it.
-        let can_go_back = have_all_switched(job, survey);
-        return Err(Note::new(
-            msg!("{} has taken the place of {} already", to, from),
-            can_go_back.then(|| onward.as_fix_if(msg!("the replica is to go back"))),
-        ));
-    }
-    settle_homes(job, relocation, removal, survey)?;
-    settle_old_host(job, relocation, removal, survey)?;
-    leave_new_volumes(job, removal, survey)
-}
-
-/// Completes a change of home that has begun, and says where the homes are.
-fn settle_homes(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    // The homes change only after the new volumes are made.
-    if volume_tasks(job, survey).is_ok_and(|tasks| !tasks.is_empty()) {
-        return Ok(());
-    }
-    match rest_of_home_tasks(job, relocation, survey) {
-        Ok(tasks) => removal.loose_ends = tasks,
-        Err(why) => {
-            removal.headline += msg!("\n  {}", msg!("Warning: {}", why.to_message()));
-            removal.advice.push(OwnCommand::StatusOfFleet.as_see());
-            return Ok(());
-        }
-    }
-    if !removal.loose_ends.is_empty() {
-        survey.check_domus_are_at_rest(job)?;
-    }
-    for host in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
-        // The move may have made it so.
-        for domu in job.domus.iter().filter(|it| {
-            host.domu(it)
-                .is_some_and(|it| it.is_home() || it.own_entry().is_some())
-        }) {
-            removal.headline = msg!(
-                "{}\n  {} remains the home of {}.",
-                removal.headline,
-                host.host,
-                domu
-            );
-        }
-    }
-    Ok(())
-}
-
-/// If the old host has begun to leave, completes that, and saves the rebuild of its replica.
-fn settle_old_host(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let (resource, from) = (&job.resource, &relocation.from.host);
-    let Some(old) = survey
-        .find(from)
-        .filter(|it| it.own_layout(resource).is_none())
-    else {
-        return Ok(());
-    };
-    for site in job.staying_sites() {
-        survey.host(&site.host)?;
-    }
-    match permit(job, from, survey) {
-        // That step may have ended before the kernel, or before its record.
-        Ok(permit) if old.can_rehearse => {
-            removal.loose_ends.push((from.clone(), permit.leave(None)))
-        }
-        Ok(_) if old.in_kernel.names.contains(resource.as_str()) => {
-            return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
-        }
-        Ok(_) => {}
-        // The move cannot go on, and the rebuild keeps the old volumes in reserve.
-        Err(_) if survey.is_cancelled(job) => {}
-        Err(why) => return Err(Note::new(why.what, [OwnCommand::Disks.as_see()])),
-    }
-    let rebuild = rebuild_after_cancel(job, relocation, survey)?;
-    removal.advice.push(Advice::Then(rebuild.command.clone()));
-    removal.successor = Some(rebuild);
-    removal.headline = msg!(
-        "{}\n  {} has left already, so {} stays without that copy until it is rebuilt.",
-        removal.headline,
-        from,
-        resource
-    );
-    Ok(())
-}
-
-/// Without that job, `host` would raise no alarm for the guests. So they have to be stopped first.
-fn give_up_owed_rebuild(
-    job: &DiskJob,
-    host: &HostName,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let there = survey.find(host);
-    if there.is_some_and(|it| it.own_layout(&job.resource).is_some()) {
-        return Ok(());
-    }
-    let wanted = job.domus.iter().find(|domu| is_wanted(domu, survey));
-    if let Some(domu) = wanted
-        && !survey.is_cancelled(job)
-        && !has_given_up(job, host, survey)
-    {
-        return Err(msg!(
-            "{} would no longer notice if {} is down. Stop that domU first.",
-            host,
-            domu
-        )
-        .into());
-    }
-    let Some(there) = there else {
-        return Ok(());
-    };
-    let volumes = job.new_sites().flat_map(|site| &site.volumes);
-    let mut names = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
-    names.retain(|name| there.can_leave_behind(name, job.id) && !there.is_below_drbd(name));
-    let is_defined = false;
-    removal.take_from(there, names, is_defined)
-}
-
-/// It has been neither stopped nor forgotten.
-fn is_wanted(domu: &DomuName, survey: &Survey) -> bool {
-    let mut records = survey
-        .hosts
-        .iter()
-        .filter_map(|it| Some(it.domu(domu)?.records));
-    let mark = notes::newest(records.clone().filter_map(|it| it.mark.as_ref()));
-    !mark.is_some_and(|it| it.off) && records.any(|it| it.config.is_some())
 }

@@ -10,6 +10,7 @@
 pub(crate) mod add;
 pub(crate) mod alike;
 pub(crate) mod cancel;
+mod cancel_move;
 pub(crate) mod checks;
 pub(crate) mod choose;
 pub(crate) mod conf_text;
