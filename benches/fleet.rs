@@ -334,6 +334,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         dead_hosts: vec![],
         former_replicas: Vec::new(),
         unfinished_disks: Vec::new(),
+        cancelled_disk_jobs: Vec::new(),
         guests_while_disconnected: Default::default(),
         failover_refusals: Default::default(),
         unmanaged_domains: vec![],
