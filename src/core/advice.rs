@@ -64,6 +64,11 @@ impl Advice {
         failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
     }
 
+    /// For a stopped domU whose start needs a host that has not answered.
+    pub(crate) fn start_if_up(host: &HostName, domu: &DomuName) -> Advice {
+        OwnCommand::Start(domu).as_fix_if(msg!("{} is up and {} should run", host, domu))
+    }
+
     /// In place of a failover that would find no usable disk.
     pub(crate) fn bring_back(host: impl ToMessage) -> Advice {
         Advice::Do(msg!("Bring {} back: it may have the only good disk.", host))

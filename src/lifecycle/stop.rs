@@ -336,14 +336,14 @@ fn failure_while_still_running(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Me
         OwnCommand::Stop(name)
     );
     let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
-    let wish = if runner.host == domu.here().host {
-        msg!("it should run")
+    let start = if runner.host == domu.here().host {
+        OwnCommand::Start(name).as_fix_if(msg!("it should run"))
     } else {
-        msg!("{} is up and {} should run", runner.host, name)
+        Advice::start_if_up(runner.host, name)
     };
     failed(text)
         .with_advice(destroy.as_seen_from(domu.here().host))
-        .with_advice(OwnCommand::Start(name).as_fix_if(wish))
+        .with_advice(start)
 }
 
 /// Saves that a domU that was away is at home from now on. A write that fails is only reported,

@@ -104,6 +104,13 @@ impl DomuOnHost<'_> {
                 .as_fix_if(msg!("the failed disk has no newer data"))
                 .on(host);
         }
+        if self.exclusive_disks().any(DiskOnHost::has_failed) {
+            return Advice::Do(msg!(
+                "Repair the failed disk on {}, then run there: {}",
+                self.host,
+                OwnCommand::Start(name)
+            ));
+        }
         if let Some(writer) = self.snapshot.and_then(|it| it.differing_writer.as_ref()) {
             return how_to_start(DownDomu::on_this_host(name, WhyDown::MaybeOnPurpose)).on(writer);
         }

@@ -69,6 +69,10 @@ impl Fleet {
     }
 
     fn how_to_empty(&self, host: &HostName) -> Advice {
+        let mut inventories = self.inventories().into_iter();
+        if inventories.any(|it| it.host.same_host(host) && !it.split_disk_problems().is_empty()) {
+            return OwnCommand::StatusOfFleet.as_see();
+        }
         for domu in self.domus() {
             let is_there = domu.on(host).is_some_and(|on| !on.domains.is_empty());
             if is_there && !domu.seems_ready_to_migrate() {

@@ -20,13 +20,12 @@ impl Domu<'_> {
                 // A host without its disks takes no mark.
                 let is_moving = on.disks.is_empty() && self.has_unfinished_work();
                 is_moving
-                    || self.state_entries().any(StateEntry::is_unfinished)
-                    || self.is_in_migration()
+                    || self.is_migration_unfinished()
                     || (is_unseen && !self.may_only_be_on_dead_hosts())
             }
             Problem::RunningButKeptOff
             | Problem::MissedStart { .. }
-            | Problem::DamagedStopMark(..) => self.is_in_migration(),
+            | Problem::DamagedStopMark(..) => self.is_migration_unfinished(),
             Problem::NotConnected {
                 fix: LinkFix::Rebuild(name, _),
                 ..
@@ -49,6 +48,11 @@ impl Domu<'_> {
         };
         let mut disks = on.disks.iter().filter(|it| it.replica.is_standalone());
         disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
+    }
+
+    /// `stop` and `start` wait for its cleanup too.
+    fn is_migration_unfinished(&self) -> bool {
+        self.is_in_migration() || self.state_entries().any(StateEntry::is_unfinished)
     }
 
     fn has_unfinished_work(&self) -> bool {

@@ -213,11 +213,14 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
         resources.all(|resource| there.disk(resource).is_some())
     };
     let mut others = domu.on_other_answering_hosts().iter();
-    let host = others
-        .find(|there| there.can_start() && has_all_disks(there))?
-        .host;
+    let there = others.find(|there| there.can_start() && has_all_disks(there))?;
+    let host = there.host;
     let text = msg!("{} cannot start here, but {} has its disks.", name, host);
-    let advice = OwnCommand::failover(name).as_fix().on(host);
+    let advice = if domu.lacks_living_peer(there) {
+        OwnCommand::StatusOfFleet.as_see()
+    } else {
+        OwnCommand::failover(name).as_fix().on(host)
+    };
     Some(Failure::new(Exit::Usage, text).with_advice(advice))
 }
 

@@ -111,7 +111,7 @@ impl Domu<'_> {
         names.any(|name| own.lacks_moved_disk(name))
     }
 
-    fn lacks_living_peer(&self, on_host: &DomuOnHost<'_>) -> bool {
+    pub(crate) fn lacks_living_peer(&self, on_host: &DomuOnHost<'_>) -> bool {
         let lost = on_host
             .exclusive_disk_links()
             .filter(|it| !it.is_connected() && !it.is_diskless);
