@@ -19,8 +19,8 @@ use xen_drbd::core::drbd::{
 };
 use xen_drbd::core::inventory::{ConfigSummary, Inventory};
 use xen_drbd::core::snapshot::PROTOCOL;
-use xen_drbd::core::status_file::Moment;
-use xen_drbd::core::xen::{Domain, DomainState, Toolstack};
+use xen_drbd::core::stored::status_file::Moment;
+use xen_drbd::core::words::xen::{Domain, DomainState, Toolstack};
 use xen_drbd::peer::Answer;
 
 const DOMUS: usize = 100;

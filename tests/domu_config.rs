@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 use std::path::{Path, PathBuf};
+use xen_drbd::core::config::{migrate_tab, plain_text};
 use xen_drbd::core::domu_config::{DomuConfig, DrbdUse};
-use xen_drbd::core::{migrate_tab, plain_text, status_file};
+use xen_drbd::core::stored::status_file;
 use xen_drbd::xen::parse::{json, sxp, xm_config};
 
 /// What the disks of each file come to, `xl` and `xm`; `fault` where starting it fails or DRBD would not be found, `refused` where the

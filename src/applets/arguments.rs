@@ -18,7 +18,7 @@ use crate::cli::verb_groups;
 use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{Migrate2Cli, XenMigrateCli, XenMigrateVerb};
 use crate::core::cluster::config::FENCE_AGENT;
-use crate::core::file_error::printable;
+use crate::core::config::file_error::printable;
 use crate::messages::{Language, help, overview, usage};
 use crate::msg;
 use crate::status::nagios::{self, PluginOutput};

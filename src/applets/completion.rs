@@ -6,10 +6,11 @@
 
 use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
-use crate::core::check::Check;
+use crate::core::config::{migrate_tab, plain_text};
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::names::HostName;
-use crate::core::{migrate_tab, plain_text, status_file};
+use crate::core::stored::status_file;
+use crate::core::words::check::Check;
+use crate::core::words::names::HostName;
 use crate::host::store::autostart_files;
 use crate::system::System;
 use clap::{Arg, Command, CommandFactory, ValueHint};

@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use super::pass_on::{exit_of, run_here};
 use crate::cli::status::CheckArgs;
-use crate::core::command::OwnCommand;
-use crate::core::contact::{Ability, Release};
-use crate::core::exit::{CommandResult, Exit, failed};
+use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::inventory::Inventory;
-use crate::core::names::HostName;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::store::history;
 use crate::peer::{PeerError, RemoteHost, retry};

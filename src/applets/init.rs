@@ -6,16 +6,16 @@
 //! points to another home. Files are only written with `--write`.
 
 use crate::cli::xen_migrate::InitArgs;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
+use crate::core::config::migrate_tab;
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
-use crate::core::message::Message;
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, join};
 use crate::core::right_host::future_home;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;

@@ -9,10 +9,10 @@
 
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
-use crate::core::exit::CommandResult;
-use crate::core::names::HostName;
-use crate::core::settings::SettingsFile;
-use crate::core::similar::most_similar;
+use crate::core::config::settings::SettingsFile;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::HostName;
+use crate::core::words::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{remembered_fleet, settings, shutdown_mark, status_file};

@@ -11,13 +11,13 @@ use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 use crate::applets::{migrate, xen_migrate};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
-use crate::core::domu_list::ListedDomu;
-use crate::core::exit::combined_exit;
-use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::Fleet;
-use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::placement::is_own_entry;
 use crate::core::right_host::{CommandPlace, GuestVerb, LocalTraces};
+use crate::core::stored::domu_list::ListedDomu;
+use crate::core::words::exit::combined_exit;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -240,7 +240,7 @@ fn domus_of_other_hosts(
     let system = context.system;
     let mut domus = named.domus.clone();
     if verb == GuestVerb::History {
-        let (records, _) = crate::core::history::parse(&history::read(system).ok()?);
+        let (records, _) = crate::core::stored::history::parse(&history::read(system).ok()?);
         domus.retain(|domu| records.iter().all(|record| record.domu != *domu));
     }
     let us = hostname::host(system).ok()?;

@@ -3,11 +3,11 @@
 //! It logs in with the migration key, and checks that the host which answers is the one that was
 //! named. If the login fails, it looks for the cause. `setup` uses some of these steps too.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::login;
-use crate::core::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::peers::signs_of_life;

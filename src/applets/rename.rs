@@ -5,15 +5,15 @@
 //! migration key, and a peer changes the name in `authorized_keys`. The table belongs to the
 //! operator, so for that there is only advice.
 
-use crate::core::advice::{self, Advice};
-use crate::core::command::OwnCommand;
+use crate::core::config::migrate_tab;
 use crate::core::drbd::ResourceConfig;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::AUTHORIZED_KEYS;
-use crate::core::migrate_tab;
-use crate::core::names::{HostName, has_host};
-use crate::core::rename::{HostRename, peer_of_key};
-use crate::core::status_file::PATH as STATE_FILE;
+use crate::core::stored::rename::{HostRename, peer_of_key};
+use crate::core::stored::status_file::PATH as STATE_FILE;
+use crate::core::words::advice::{self, Advice};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::{HostName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::read_drbd_conf;

@@ -9,10 +9,10 @@
 //! migration has yet to restore, and a "look" is a round of the daemon.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal, Verdict};
-use crate::core::names::{DomuName, join};
-use crate::core::status_file::{MigrationState, Moment, StateFile};
+use crate::core::stored::status_file::{MigrationState, Moment, StateFile};
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, join};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
@@ -351,7 +351,7 @@ mod tests {
     use crate::core::autostart::boot_state::StartOutcome;
     use crate::core::migration::testing::pair;
     use crate::core::start::Decision;
-    use crate::core::status_file::StateEntry;
+    use crate::core::stored::status_file::StateEntry;
     use std::collections::BTreeSet;
 
     fn input() -> MetricsInput {
@@ -360,7 +360,9 @@ mod tests {
             ..BootState::default()
         };
         let wait = |why: &str| {
-            StartOutcome::Decided(Decision::wait(crate::core::message::Message::plain(why)))
+            StartOutcome::Decided(Decision::wait(crate::core::words::message::Message::plain(
+                why,
+            )))
         };
         boot_state.record_outcome(
             "mail.cfg",

@@ -1,7 +1,7 @@
 //! Spaces out the starts of `xen-drbd-auto`: after it has started one domU, it waits for the
 //! configured pause before it starts the next.
 
-use crate::core::settings::SettingsFile;
+use crate::core::config::settings::SettingsFile;
 use crate::host::context::Context;
 use crate::host::store::settings;
 use std::time::Duration;

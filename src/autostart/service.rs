@@ -10,12 +10,12 @@
 
 use crate::autostart::round::RoundTrigger;
 use crate::autostart::{round, status};
-use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::BootState;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Failure, failed};
-use crate::core::message::Message;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Failure, failed};
+use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;

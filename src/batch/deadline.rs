@@ -6,7 +6,7 @@ use crate::batch::run::BatchRun;
 use crate::core::batch::BatchPlan;
 use crate::core::batch::deadline::{self, MigrationSpeeds};
 use crate::core::batch::planner::PlanRules;
-use crate::core::settings::SettingsFile;
+use crate::core::config::settings::SettingsFile;
 use crate::host::store::{history, settings};
 use crate::msg;
 use crate::system::To;

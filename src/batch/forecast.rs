@@ -3,14 +3,14 @@
 //! Each migration is first checked by itself. Those that pass are then planned together, as for
 //! `migrate ALL`, because a home needs enough memory for all of its domUs.
 
-use crate::core::advice::Note;
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{BlockedDomu, TargetOption};
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::migration::{Migration, precheck};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Note;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::peers::signs_of_life::inspect_host;

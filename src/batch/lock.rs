@@ -4,8 +4,8 @@
 //! evacuation holds the lock.
 
 use crate::batch::request::BatchRequest;
-use crate::core::exit::{Exit, Failure};
-use crate::core::lock_holder;
+use crate::core::host_facts::lock_holder;
+use crate::core::words::exit::{Exit, Failure};
 use crate::host::context::Context;
 use crate::host::store::shutdown_mark;
 use crate::msg;

@@ -5,11 +5,11 @@
 //! progress bars: one for each running migration, and one for the total.
 
 use crate::batch::result::BatchResult;
-use crate::core::advice::Advice;
 use crate::core::batch::{BlockedDomu, PlannedMigration};
-use crate::core::event::Event;
-use crate::core::exit::Exit;
-use crate::core::names::DomuName;
+use crate::core::words::advice::Advice;
+use crate::core::words::event::Event;
+use crate::core::words::exit::Exit;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::migration::json;
 use crate::msg;

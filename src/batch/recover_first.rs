@@ -7,15 +7,15 @@
 
 use crate::batch::candidates::domu_blocked_by;
 use crate::batch::run::BatchRun;
-use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
-use crate::core::message::Message;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;

@@ -1,11 +1,11 @@
 //! Finds the domains that are still on this host. `migrate ALL` reports them, because the operator
 //! may be about to reboot the host. A domU that is on its way here counts too.
 
-use crate::core::migrate_tab;
-use crate::core::names::DomuName;
+use crate::core::config::migrate_tab;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::xen::{Domain, is_stub_domain};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::DomuName;
+use crate::core::words::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 

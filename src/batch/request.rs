@@ -4,8 +4,8 @@
 use crate::batch::remaining::RemainingDomain;
 use crate::cli::migrate::{DomuSelection, MigrateArgs, ReverseArgs};
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::names::ResourceName;
 use std::time::Duration;
 
 /// The arguments of `migrate` or `reverse`.
@@ -92,7 +92,7 @@ impl BatchRequest<'_> {
     }
 
     /// Whether a domain that is still on this host after the run makes the exit code
-    /// [`crate::core::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
+    /// [`crate::core::words::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
     /// not: `xendomains` stops it.
     pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
         domain.is_included_in_all || !self.is_shutdown()

@@ -7,11 +7,11 @@
 use crate::batch::remaining::RemainingDomain;
 use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BlockedDomu;
-use crate::core::event::{Event, RunSummary};
-use crate::core::exit::Exit;
-use crate::core::exit::combined_exit;
 use crate::core::fleet::Dependent;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::event::{Event, RunSummary};
+use crate::core::words::exit::Exit;
+use crate::core::words::exit::combined_exit;
+use crate::core::words::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
 use std::collections::BTreeSet;
 

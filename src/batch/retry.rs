@@ -7,8 +7,8 @@
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::setbacks::RetryHistory;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::DomuName;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::maintenance;

@@ -2,9 +2,9 @@
 //! inspections of this host that keep it up to date.
 
 use crate::batch::request::BatchRequest;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Failure, failed};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers::signs_of_life::inspect_host;

@@ -2,10 +2,10 @@
 //! remembers the setbacks from one attempt to the next, to give up on a domU that keeps failing,
 //! and to end with an exit code that covers all attempts.
 
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::names::{DomuName, join};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, join};
 use crate::host::context::Context;
 use crate::{fleet, msg};
 use std::collections::BTreeMap;

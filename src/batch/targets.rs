@@ -4,11 +4,11 @@
 //! [`Objection`] is a reason why a domU cannot migrate to one of them.
 
 use crate::core::batch::{TargetOption, obstacle};
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadHost;
 use crate::core::migration::precheck::{self, Objection};
-use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, has_host};
 use crate::host::peers::{PeerState, Peers};
 use crate::msg;
 use crate::peer::{PeerFault, ssh};

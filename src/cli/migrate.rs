@@ -7,8 +7,8 @@ use crate::cli::common::{
     BadValue, Verbosity, WireFlags, check_all_or_names, domu, host, jobs, time,
 };
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::exit::Failure;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::exit::Failure;
+use crate::core::words::names::{DomuName, HostName};
 use clap::Args;
 use std::num::NonZeroU8;
 use std::time::Duration;

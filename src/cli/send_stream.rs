@@ -1,8 +1,8 @@
 //! The command line of the transport that `xen-migrate` gives to `xl migrate -s`.
 
 use crate::cli::common::{GlobalOptions, WireFlags, domu, expected};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::pause::MaxPause;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use clap::Parser;
 
 /// The first argument, under any name of the executable.

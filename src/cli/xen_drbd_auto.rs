@@ -3,7 +3,7 @@
 use crate::cli::common::{GlobalOptions, domu, jobs};
 use crate::cli::status::ColorOption;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::names::DomuName;
+use crate::core::words::names::DomuName;
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroU8;
 

@@ -15,12 +15,12 @@ use crate::cli::lifecycle::{
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
-use crate::core::check::Check;
-use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
-use crate::core::names::{DomuName, HostName};
 use crate::core::pause::MaxPause;
 use crate::core::right_host::GuestVerb;
+use crate::core::words::check::Check;
+use crate::core::words::exit::Failure;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::image;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::act::services::{delete, exists, read, write};
 use crate::msg;
 use crate::system::System;

@@ -3,14 +3,14 @@
 use super::hosts::DiskHosts;
 use super::output::print_left_volumes;
 use crate::cli::disk::DiskArgs;
-use crate::core::advice::Advice;
 use crate::core::disk::left_volumes::ReserveVolume;
 use crate::core::disk::listing::{DiskListing, ListedDisk};
 use crate::core::disk::resync::Pace;
 use crate::core::drbd::Disk;
-use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::names::{join, unique};
-use crate::core::table_cell::{Color, TableCell};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::{join, unique};
+use crate::core::words::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

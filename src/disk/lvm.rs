@@ -3,8 +3,8 @@
 use super::steps::output_of;
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::volume::{LvmVolume, VolumeGroup, VolumeName, tag_of_job};
-use crate::core::message::Message;
-use crate::core::size::Size;
+use crate::core::words::message::Message;
+use crate::core::words::size::Size;
 use crate::host::observe::block_layers::{lies_on_drbd, sector_size};
 use crate::msg;
 use crate::system::{Call, CallError, System};

@@ -1,8 +1,6 @@
 //! Prints the plan of a command, and what has come of it.
 
 use super::steps::COPIES_FOLDER;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::disk::alike::remarks;
 use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview, without_config_on};
 use crate::core::disk::edit::FileChange;
@@ -11,9 +9,11 @@ use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::survey::Survey;
 use crate::core::lifecycle::events::replica_move::MoveWrite;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, join, unique};
-use crate::core::size::Size;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{HostName, join, unique};
+use crate::core::words::size::Size;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

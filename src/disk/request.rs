@@ -8,10 +8,10 @@ use crate::core::disk::add::copied_image;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
 use crate::core::disk::request::{DiskRequest, DiskWish};
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, has_host, join};
-use crate::core::similar::did_you_mean;
-use crate::core::size::{MIB, Size};
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{HostName, has_host, join};
+use crate::core::words::similar::did_you_mean;
+use crate::core::words::size::{MIB, Size};
 use crate::msg;
 use crate::system::{System, quoted};
 

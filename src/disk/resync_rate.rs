@@ -8,7 +8,7 @@ use crate::core::disk::edit::FileText;
 use crate::core::disk::job::DiskJob;
 use crate::core::disk::resync::{RateOption, undecided_options};
 use crate::core::drbd::DrbdVersion;
-use crate::core::message::Message;
+use crate::core::words::message::Message;
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
 use crate::system::System;

@@ -6,11 +6,11 @@ use super::{fill, image, inspect, old_hosts, rehearsal, resync_rate, steps, veri
 use crate::core::disk::checks::clashing_job;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
-use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
-use crate::core::size::Size;
-use crate::core::stored_note::StoredMessage;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
+use crate::core::words::size::Size;
+use crate::core::words::stored_note::StoredMessage;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::brief_lock::brief_lock;

@@ -4,14 +4,14 @@ use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
 use super::{output, unchanged};
 use crate::cli::disk::DiskConsent;
-use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::removal::{self, Removal};
 use crate::core::disk::{cancel, plan};
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::message::ToMessage;
-use crate::core::names::{HostName, ResourceName, unique};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::ToMessage;
+use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::msg;
 
 /// `None`: `ALL`, which spares the rebuilds that an earlier `cancel` has saved.

@@ -2,18 +2,18 @@
 
 use super::hosts::DiskHosts;
 use super::serve::{DiskAnswer, DiskOrder};
-use crate::core::cpu::Cpuid;
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::plan::DiskPlan;
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::fleet::FailoverObstacle;
+use crate::core::host_facts::cpu::Cpuid;
+use crate::core::host_facts::network::{Bridges, lost_uplinks};
 use crate::core::inventory::capacity::DomuStartNeeds;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::network::{Bridges, lost_uplinks};
 use crate::core::protocol::decode_hex;
 use crate::core::snapshot::Inquiry;
-use crate::core::stored_note::StoredMessage;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::stored_note::StoredMessage;
 use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::observe::details::answer_inquiry;

@@ -3,13 +3,13 @@
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::Survey;
 use crate::core::drbd::layout::Site;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::message::Message;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
 use crate::host::act::services::read;
 use crate::host::observe::hostname;
 use crate::host::store::growing_disks;

@@ -11,7 +11,7 @@ use super::argv::QUERY_TIMEOUT;
 use super::{DrbdError, not_understood, run_query, stdout_if_ok};
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, ResourceConfig};
-use crate::core::names::ResourceName;
+use crate::core::words::names::ResourceName;
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;
 

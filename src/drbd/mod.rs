@@ -36,9 +36,9 @@ pub use crate::drbd::show::ShowOutput;
 
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{DrbdVersion, Options, Peer, Replica, ResourceConfig};
-use crate::core::names::ResourceName;
 use crate::core::replication::connect::ConnectPermit;
 use crate::core::snapshot::OptionChange;
+use crate::core::words::names::ResourceName;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;

@@ -4,12 +4,12 @@
 //! that replica's UUIDs lets it be recognised as old later. If an operator starts the domU on the
 //! old data all the same, the notes are removed.
 
-use crate::core::contact::Ability;
-use crate::core::dead_host::DeadHost;
 use crate::core::fleet::Domu;
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::notes::AbandonedData;
+use crate::core::host_facts::contact::Ability;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::context::Context;
 use crate::host::store::domu_notes;
 use crate::msg;

@@ -2,9 +2,9 @@
 //! the start order, and warnings where a list and the configs disagree.
 
 use crate::core::fleet::{Domu, Fleet, Orphans};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::selection::start_order;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use std::collections::HashMap;
 

@@ -3,17 +3,17 @@
 //! Every failover heeds its notes of old data. One without a person also needs its proof that the
 //! dead hosts are off, and have confirmed no write that is missing here.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::FailoverPlan;
 use crate::core::fleet::Fleet;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::cluster_daemons;

@@ -3,17 +3,17 @@
 
 use super::cluster_checks;
 use super::silence;
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
-use crate::core::exit::CommandResult;
 use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::{Domu, Fleet, NoAnswerKind};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
-use crate::core::message::Message;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::message::Message;
 use crate::failover::job::Job;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};

@@ -4,12 +4,12 @@
 use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
-use crate::core::command::REASON_PLACEHOLDER;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::HostAnswer;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, unique};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::REASON_PLACEHOLDER;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, has_host, unique};
 use crate::host::context::Context;
 use crate::host::store::history;
 use crate::msg;

@@ -32,12 +32,12 @@ mod whole_host;
 pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::failover_result::FailoverResult;
-use crate::core::names::{DomuName, HostName};
 use crate::core::start::StartCause;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts, hostname};
 use crate::host::peers::signs_of_life::inspect_host;

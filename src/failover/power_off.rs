@@ -5,15 +5,15 @@
 
 use super::run_for_host;
 use super::tell_cluster;
-use crate::core::advice::Advice;
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::failover_result::DomuOutcome;
-use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::Fleet;
-use crate::core::names::{HostName, join};
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
+use crate::core::stored::failover_result::DomuOutcome;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::{HostName, join};
 use crate::failover::job::Job;
 use crate::fleet::KnownNames;
 use crate::host::context::Context;

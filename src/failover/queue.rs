@@ -12,8 +12,8 @@
 //! The locks end with the process, so one that is killed holds nobody up.
 
 use super::silence::SilenceCheck;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::start::claim::CreationTurn;

@@ -13,7 +13,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{DomuName, HostName, add_host, has_host};
+use crate::core::words::names::{DomuName, HostName, add_host, has_host};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;

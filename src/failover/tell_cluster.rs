@@ -6,13 +6,13 @@
 use super::job::{Job, Work};
 use super::report::report_problem;
 use crate::core::cluster::status::ClusterStatus;
-use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, failed};
-use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::Fleet;
 use crate::core::fleet::{Domu, DomuOnHost};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, unique};
+use crate::core::host_facts::contact::Ability;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, unique};
 use crate::host::act::cluster_notes;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::{self, own_cluster};

@@ -3,8 +3,8 @@
 //! host leaves a suspended domain, whose memory is older than the disks if the domU has run on the
 //! target.
 
-use crate::core::exit::{CommandResult, failed};
-use crate::core::names::DomuName;
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::names::DomuName;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -5,12 +5,12 @@
 //! the command (`context.typed_command`). Otherwise there is simpler advice, or none.
 
 use super::ask_all;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, DomuOnHost};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::right_host::{CommandIntent, WayThroughHome};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::{domu_lists, history};

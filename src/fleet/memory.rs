@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::core::dead_host::DeadHost;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes::{StopMark, Takeover};
-use crate::core::remembered_fleet::RememberedFleet;
-use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::xen::Domain;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::notes::{StopMark, Takeover};
+use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Domain;
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;

@@ -10,12 +10,12 @@
 //! 4. B learns that A has the same data, and still has 10. It saves a note that its 20 stands
 //!    for 10, and so has its proof again.
 //!
-//! This file does the exchange and saves the notes. [`crate::core::absence`] decides on them.
+//! This file does the exchange and saves the notes. [`crate::core::stored::absence`] decides on them.
 
-use crate::core::absence::{AbsentPeer, SurvivorView};
-use crate::core::dead_host::{BitmapUuids, DeadHost};
 use crate::core::drbd::links::links;
-use crate::core::names::{HostName, ResourceName, has_host, unique};
+use crate::core::stored::absence::{AbsentPeer, SurvivorView};
+use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
+use crate::core::words::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, rewritten_uuids};
 use crate::peer::{RemoteHost, ssh};

@@ -1,9 +1,9 @@
 //! Collects the errors in migrate-tab.txt: those of its syntax, and those that depend on this host.
 
-use crate::core::file_error::{self, Fault};
-use crate::core::migrate_options;
-use crate::core::migrate_tab::TableEntry;
-use crate::core::names::DomuName;
+use crate::core::config::file_error::{self, Fault};
+use crate::core::config::migrate_options;
+use crate::core::config::migrate_tab::TableEntry;
+use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;

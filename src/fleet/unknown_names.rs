@@ -3,14 +3,14 @@
 
 use super::elsewhere::{other_host_of_domu, redirect_to_right_host};
 use super::local::known_domus;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::Fleet;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::core::right_host::{CommandIntent, runs_elsewhere_message};
-use crate::core::similar::most_similar;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::words::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, remembered_fleet};

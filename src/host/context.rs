@@ -1,15 +1,15 @@
 //! The [`Context`] that every command is given: the system, the console, and the common options.
 
-use crate::core::advice::Advice;
-use crate::core::event::Event;
-use crate::core::exit::{Exit, Failure};
-use crate::core::history;
 use crate::core::inventory::Inventory;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::HostName;
 use crate::core::right_host::TypedCommand;
+use crate::core::stored::history;
 use crate::core::wire::options::WireOptions;
-use crate::core::xen::Toolstack;
+use crate::core::words::advice::Advice;
+use crate::core::words::event::Event;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::HostName;
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 use crate::system::{Console, SleepEnd, System, To};
 use indicatif::ProgressDrawTarget;

@@ -8,12 +8,12 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
+use crate::core::words::names::{DomuName, HostName, unique};
 use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;

@@ -1,10 +1,10 @@
 //! Notes the [`DataFork`]s of this host. DRBD shows one only until it connects, which at a boot may
 //! be before anything else runs. So they are noted while the guest still runs, too.
 
-use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::notes::{AbandonedData, DataFork};
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::stored::notes::{AbandonedData, DataFork};
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_notes;

@@ -2,8 +2,8 @@
 //! not have their current data. The start is not refused, because `xl create` or Pacemaker has
 //! chosen this host.
 
-use crate::core::names::DomuName;
 use crate::core::start::local_disks;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::observe::{inspect, placement};
 

@@ -1,12 +1,12 @@
 //! The replicas of this host that `disk move` has replaced while it was dead. See
-//! [`crate::core::former_replica`].
+//! [`crate::core::stored::former_replica`].
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::former_replica::{FormerReplica, MoveNews};
 use crate::core::inventory::Inventory;
-use crate::core::message::Message;
-use crate::core::names::{HostName, join};
-use crate::core::notes::AbandonedData;
+use crate::core::stored::former_replica::{FormerReplica, MoveNews};
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::store::{domu_notes, former_replicas};

@@ -4,11 +4,11 @@
 //! A record is a file in `/run` with DRBD's bitmap UUIDs for that peer, which tell since when this
 //! disk has been ahead of it. The record counts only while DRBD still shows the same UUIDs.
 
-use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
-use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::{OutlivedDisk, peer_without_disk};
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::words::names::ResourceName;
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;

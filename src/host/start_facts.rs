@@ -5,19 +5,19 @@
 //! declaration about each dead host that DRBD has met again. It also notes which disks have old
 //! data, which a failover has left behind, and removes such a note when it is out of date.
 
-use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadHost;
-use crate::core::domu_list::volume_missing_from_config;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::is_useless_migration_domain;
-use crate::core::names::{DomuName, ResourceName, has_host};
 use crate::core::placement::Placement;
 use crate::core::snapshot::domain_name_kind;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
-use crate::core::xen::Domain;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::domu_list::volume_missing_from_config;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, ResourceName, has_host};
+use crate::core::words::xen::Domain;
 use crate::host::disk_doubts;
 use crate::host::forks;
 use crate::host::observe::inspect::HostState;

@@ -9,10 +9,10 @@
 
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::drbd::Role;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::start::hotplug::has_primary_peer;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};

@@ -4,9 +4,9 @@
 //! the toolstack is about to attach it again, after a reboot of the guest or after its bootloader,
 //! the resource gets a *reservation* and stays Primary for that.
 
-use crate::core::message::Message;
 use crate::core::start::hotplug::may_restart;
-use crate::core::xen::Toolstack;
+use crate::core::words::message::Message;
+use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::outlived_disks;
 use crate::hotplug::caller::XlProcess;

@@ -1,11 +1,11 @@
 //! Locks a DRBD resource against other calls of `block-drbd`, and reads and changes its role. Xen
 //! runs the script for all disks at once, and several of them can be volumes of one resource.
 
-use crate::core::dead_host::DiskDeclaration;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};

@@ -6,20 +6,20 @@
 //! is not running, or be named with `--dead`.
 
 use crate::cli::lifecycle::ForgetArgs;
-use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::BootState;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::history::Operation;
-use crate::core::message::{Message, ToMessage};
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
-use crate::core::notes::DomuNotes;
+use crate::core::host_facts::contact::Ability;
 use crate::core::protocol::lifecycle::LifecycleRequest;
-use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
+use crate::core::stored::history::Operation;
+use crate::core::stored::notes::DomuNotes;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::words::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{

@@ -5,13 +5,13 @@
 //! warns of such hosts, and the mark is sent again later.
 
 use crate::cli::common::Verbosity;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::placement::{self, FailedPlacementWrite, SaveError};
 use crate::migration::verbosity::VerbosityFilter;

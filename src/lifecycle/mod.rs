@@ -12,11 +12,11 @@ pub(crate) mod start;
 pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
-use crate::core::exit::combined_exit;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{DomuOnHost, Fleet};
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::exit::combined_exit;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};

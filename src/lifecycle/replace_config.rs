@@ -4,15 +4,15 @@
 //! A config from a peer is stored apart from one that the operator has written here, and waits
 //! until the operator accepts it with this command. The old files are kept as backups.
 
-use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::describe_differences;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::history::Operation;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
-use crate::core::notes::ReceivedConfig;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::status_file::Moment;
+use crate::core::stored::history::Operation;
+use crate::core::stored::notes::ReceivedConfig;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::{self, PlannedStart};

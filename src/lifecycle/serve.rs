@@ -4,14 +4,14 @@
 //! another host. This host inspects the domU, asks [`permit`] whether that peer may request the
 //! step, and then does it. Most requests are carried out under the domU's lock.
 
-use crate::core::exit::{Exit, Failure};
-use crate::core::history::Operation;
 use crate::core::lifecycle::events::{PlacementEvent, PlacementWrite};
 use crate::core::lifecycle::permission::permit;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::history::Operation;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::placement;

@@ -5,16 +5,16 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Problem};
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::HostRecords;
 use crate::core::start::StartCause;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
 use crate::host::context::Context;

@@ -5,22 +5,22 @@
 //! if this host is the domU's home.
 
 use crate::cli::lifecycle::StopArgs;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, DomuOnHost, Location};
-use crate::core::history::Operation;
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::message::Message;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
-use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::DiskKind;
-use crate::core::xen::ShutdownReason;
+use crate::core::stored::history::Operation;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::inspect::host_state;

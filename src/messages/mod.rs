@@ -15,9 +15,9 @@ pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
 
-use crate::core::advice::Advice;
-use crate::core::message::{Message, MessagePart, ToMessage, fill_placeholders};
-use crate::core::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::{Message, MessagePart, ToMessage, fill_placeholders};
+use crate::core::words::names::HostName;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::OnceLock;

@@ -7,7 +7,7 @@
 //! `{} is dead`, to its translation. The line `dom0-beta is dead` fits that sentence, with the
 //! *value* `dom0-beta`. A value can be a sentence itself, so it is translated in the same way.
 
-use crate::core::message::fill_placeholders;
+use crate::core::words::message::fill_placeholders;
 use std::collections::HashMap;
 
 /// The beginnings of advice with a command.

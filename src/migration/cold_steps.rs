@@ -18,12 +18,12 @@
 
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::StartOutcome;
-use crate::core::message::{Message, ToMessage};
 use crate::core::migration::{Migration, Transfer};
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;

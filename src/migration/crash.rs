@@ -1,10 +1,10 @@
 //! Detects and reports a guest that crashes as soon as it runs on the target. `xl migrate` calls
 //! that a success.
 
-use crate::core::advice::Advice;
-use crate::core::event::Event;
 use crate::core::migration::arrival::has_crashed;
 use crate::core::snapshot::{DomuSnapshot, known_to_differ_in_cpu};
+use crate::core::words::advice::Advice;
+use crate::core::words::event::Event;
 use crate::host::context::Context;
 use crate::msg;
 use std::time::Duration;

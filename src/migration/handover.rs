@@ -7,9 +7,9 @@
 //! `xl migrate`, from which [`parse_refusal`] reads it back.
 
 use crate::core::drbd::Replica;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::shared::check_handover;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::msg;

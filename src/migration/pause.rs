@@ -2,13 +2,13 @@
 //! source. It passes `--max-pause` to the transport, prints what the transport reports about
 //! slowing the guest, and measures how long the pause was.
 
-use crate::core::advice::Advice;
-use crate::core::event::Event;
-use crate::core::exit::{Failure, failed};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::pause::{MaxPause, TransportNote, millis};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::event::Event;
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::act::cap;
 use crate::host::context::Context;
 use crate::migration::progress::Progress;

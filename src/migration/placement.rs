@@ -6,14 +6,14 @@
 //!
 //! `core::lifecycle::events` decides which records change, and `host::placement` writes them.
 
-use crate::core::exit::CommandResult;
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
 use crate::host::peers::signs_of_life::inspect_host;

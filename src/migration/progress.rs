@@ -1,11 +1,11 @@
 //! Shows the progress of a live migration, as a bar and as `--json` events, and measures its
 //! transfer rate and duration.
 
-use crate::core::event::Event;
-use crate::core::history::MemoryCopy;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::pause::millis;
+use crate::core::stored::history::MemoryCopy;
+use crate::core::words::event::Event;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::last_migration;
 use crate::migration::pause;

@@ -1,8 +1,8 @@
 //! Runs a command such as `recover` on another host, and prints its messages here.
 
-use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::PeerError;

@@ -6,15 +6,15 @@
 //! UUIDs of `drbdadm get-gi`), or blocks stay *marked* as out of sync. A resync ends both.
 
 use crate::core::action::{Action, Step};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Disk, Replica};
-use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
 use crate::host::context::Context;
 use crate::host::observe::inspect;

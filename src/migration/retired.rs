@@ -2,9 +2,9 @@
 //! that host any more. `reverse`, run on the host that the domU visits, makes that host its home.
 
 use crate::core::action::{Action, Step};
-use crate::core::exit::{CommandResult, failed};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::exit::{CommandResult, failed};
 use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
 use crate::msg;

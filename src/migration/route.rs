@@ -3,18 +3,18 @@
 
 use crate::cli::migrate::MigrateArgs;
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::migrate_options::CheckedOptions;
-use crate::core::migrate_tab;
+use crate::core::config::migrate_options::CheckedOptions;
+use crate::core::config::migrate_tab;
 use crate::core::migration::precheck::Objection;
 use crate::core::migration::route::Route;
-use crate::core::names::{DomuName, HostName, join};
 use crate::core::right_host::WayThroughHome;
-use crate::core::similar::did_you_mean;
-use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::words::similar::did_you_mean;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -2,11 +2,11 @@
 //! the host that it was sent to, so the search follows its [`Trail`]: the hosts that are still to
 //! be asked, to which each answer may add more.
 
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Trail, TrailSources};
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};

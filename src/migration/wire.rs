@@ -11,13 +11,13 @@
 
 use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
-use crate::core::contact::Ability;
-use crate::core::event::Event;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::host_facts::contact::Ability;
 use crate::core::protocol;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::{WireAbilities, WireTotals};
+use crate::core::words::event::Event;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::migration::pause::TransportPauseLimit;
 use crate::msg;
@@ -194,7 +194,7 @@ pub(super) fn emit_totals_event(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::settings::SettingsFile;
+    use crate::core::config::settings::SettingsFile;
     use crate::host::context::Environment;
     use crate::host::store::settings;
     use crate::system::Console;

@@ -5,11 +5,11 @@
 
 use crate::core::cluster::lead::Attempt;
 use crate::core::cluster::switch_check::WayCheck;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::core::power::{TrustedWays, Way, WayReading, has_power};
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::failed_fences;

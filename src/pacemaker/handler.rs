@@ -10,11 +10,11 @@
 use crate::cli::drbd_handler::DrbdEvent;
 use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::drbd::{Fencing, Replica, Role};
-use crate::core::exit::{CommandResult, failed};
 use crate::core::fencing::{
     DataState, FenceExit, FenceStep, LostPeer, SilentTo, is_worth_asking, next_step,
 };
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;

@@ -4,13 +4,13 @@
 //! and then with `migrate_from` on the target, which confirms it.
 
 use crate::cli::xen_migrate::MigrateFlags;
+use crate::core::config::migrate_options;
 use crate::core::drbd::Replication;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::{ClusterView, PeerInCluster};
-use crate::core::migrate_options;
-use crate::core::names::DomuName;
-use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;

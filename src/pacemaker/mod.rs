@@ -28,10 +28,10 @@ mod switches;
 pub(crate) mod units;
 
 use crate::cli::common::Verbosity;
-use crate::core::exit::{CommandResult, Exit};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::host::store::status_file;

@@ -7,11 +7,11 @@
 //! without them. Unlike an absent host, a missing peer need not have a disk.
 
 use crate::core::drbd::links::links;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::start::StartCause;
 use crate::core::storage::all_resources_of;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::local_disks;

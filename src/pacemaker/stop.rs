@@ -5,10 +5,10 @@
 //! depends neither on the domU's config nor on a peer.
 
 use crate::core::drbd::Role;
-use crate::core::exit::{CommandResult, failed};
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::xen::Domain;
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;

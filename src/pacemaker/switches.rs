@@ -1,7 +1,7 @@
 //! What the monitor of `ocf:xen-drbd:hosts` does for the fence agent.
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::names::HostName;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::store::failed_fences;
 use crate::power::checks;

@@ -4,16 +4,16 @@
 
 use super::release;
 use super::text::make_printable;
-use crate::core::absence::SurvivorView;
 use crate::core::cluster::unattended::FenceReport;
-use crate::core::domu_list::{ListReceipt, ListTransfer};
 use crate::core::fencing::DataState;
 use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, Reachability};
-use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
-use crate::core::stored_note::StoredMessage;
+use crate::core::stored::absence::SurvivorView;
+use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
 
 /// The answer to a [`RequestKind`](crate::core::protocol::RequestKind), whose variants the comments

@@ -6,15 +6,15 @@
 
 use super::exchange::reason_of_older_peer;
 use super::{Answer, PeerError, PeerFault, RemoteHost};
-use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::fencing::DataState;
-use crate::core::former_replica::MoveNews;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::RequestKind;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::absence::SurvivorView;
+use crate::core::stored::former_replica::MoveNews;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use crate::system::Console;
 

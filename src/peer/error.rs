@@ -1,13 +1,13 @@
 //! The error of a request to a peer. It tells callers whether the peer may be dead, whether the
 //! request may have changed something there, and whether it is worth repeating.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
-use crate::core::message::{Message, ToMessage};
 use crate::core::migration::precheck::Objection;
-use crate::core::names::HostName;
 use crate::core::protocol;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::HostName;
 use crate::msg;
 use crate::peer::ssh::SshFailure;
 

@@ -2,11 +2,11 @@
 //!
 //! That takes further logins, so only `setup` and `ping` do it.
 
-use crate::core::advice::Note;
 use crate::core::login::sshd::SshdSettings;
 use crate::core::login::trace::{KeyVerdict, connected_address};
 use crate::core::login::{self, KnownPorts, LoginFacts, USUAL_PORT};
-use crate::core::names::HostName;
+use crate::core::words::advice::Note;
+use crate::core::words::names::HostName;
 use crate::peer::other_addresses::ROOT_CONFIGS;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{PeerError, PeerFault, RemoteHost, addresses};

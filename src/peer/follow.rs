@@ -12,10 +12,10 @@
 //! Only the first kind is printed as it comes.
 
 use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
-use crate::core::contact::Ability;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::host_facts::contact::Ability;
 use crate::core::protocol::{REFUSAL_PREFIX, Request, RequestKind, without_source_location};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
 

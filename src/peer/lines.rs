@@ -6,8 +6,8 @@
 //! the text, with its figures after commas: `@progress,1024,4096 TEXT`. [`add_tags`] writes it on
 //! the peer, and [`split_tag`] reads it here. [`classify_untagged`] is for the older releases.
 
-use crate::core::names::join;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::names::join;
+use crate::core::words::names::{DomuName, HostName};
 use crate::system::To;
 
 /// The text as it is sent to a peer that has asked for tags.

@@ -2,10 +2,10 @@
 //! sent through standard input, because other processes could read them in a command line.
 
 use super::{Answer, PeerError, RemoteHost};
-use crate::core::contact::{Ability, PeerCapabilities};
-use crate::core::domu_list::{ListReceipt, ListTransfer};
-use crate::core::names::DomuName;
+use crate::core::host_facts::contact::{Ability, PeerCapabilities};
 use crate::core::protocol::RequestKind;
+use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
+use crate::core::words::names::DomuName;
 use crate::system::{Call, CallError, Input, Output};
 
 /// The time limit for sending a list.

@@ -34,9 +34,9 @@ pub(crate) mod root_program;
 pub(crate) mod ssh;
 mod text;
 
-use crate::core::contact::{Ability, Release};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::protocol::{MAX_REQUEST_BYTES, Request, RequestKind};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::system::{Call, System};
 use answer::protocol_of;
 use std::cell::Cell;

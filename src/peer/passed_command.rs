@@ -9,8 +9,8 @@ use indicatif::{MultiProgress, ProgressBar};
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, PeerError, RemoteHost, printable, retry};
-use crate::core::names::{DomuName, join};
 use crate::core::protocol::{PassedCommand, RequestKind};
+use crate::core::words::names::{DomuName, join};
 use crate::system::{
     Call, CallError, Console, Flow, Input, Output, ProgramEvent, To, progress_bar,
 };

@@ -6,9 +6,9 @@ use super::{Answer, DomuAndResources, PeerError, Pong, RemoteHost, retry};
 use crate::core::fencing::{DataState, data_state};
 use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::{self, RequestKind};
 use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::system::{Call, CallError, Output};
 
 impl RemoteHost<'_> {

@@ -5,9 +5,9 @@
 //! standard output, and show no line of the protocol, so they ignore it.
 
 use super::text::make_printable;
-use crate::core::message::Message;
 use crate::core::snapshot::PROTOCOL;
-use crate::core::stored_note::StoredMessage;
+use crate::core::words::message::Message;
+use crate::core::words::stored_note::StoredMessage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

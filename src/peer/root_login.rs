@@ -1,7 +1,7 @@
 //! Root's own ssh to a peer, with root's keys and config. Only `setup` and `disk` use it.
 
 use crate::core::login::sshd::SshdSettings;
-use crate::core::names::HostName;
+use crate::core::words::names::HostName;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{host_keys, printable};
 use crate::system::{Call, Input, Output, System};

@@ -2,8 +2,8 @@
 //! do is JSON on standard input, and so is the report on standard output.
 
 use crate::cli::xen_migrate;
-use crate::core::message::Message;
-use crate::core::names::{HostName, unique};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, unique};
 use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
 use crate::peer::ssh::SshFailure;

@@ -2,10 +2,10 @@
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::switch_check::WayCheck;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, has_host};
 use crate::core::power::{PowerTable, Way, WayReading};
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{HostName, has_host};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::power_tab;
 use crate::host::store::switch_checks::SwitchChecks;

@@ -5,10 +5,10 @@
 use super::SwitchResult;
 use super::guard::{self, Guard};
 use crate::cli::power::{PowerArgs, PowerOrder};
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::names::HostName;
 use crate::core::power::agent::Order;
 use crate::core::power::{Power, PowerTable, TrustedWays, Way, WayReading, has_power};
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;

@@ -4,14 +4,14 @@
 //! silent switch is tried, or one of a pair waits for its turn. So the guard looks again just before
 //! each order. It also refuses if the table seems to have the lines of two hosts swapped.
 
-use crate::core::advice::Note;
 use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{HostName, has_host};
 use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
+use crate::core::words::advice::Note;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::{HostName, has_host};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};

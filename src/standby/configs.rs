@@ -6,18 +6,18 @@
 //!
 //! [`sync`] does this for `check --sync`, and also brings the domU's stop mark up to date.
 
-use crate::core::asked::IfRequested;
-use crate::core::contact::Ability;
-use crate::core::domu_list::MAX_LIST_BYTES;
+use crate::core::host_facts::asked::IfRequested;
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit_config;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes::ReceivedConfig;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::status_file::Moment;
+use crate::core::stored::domu_list::MAX_LIST_BYTES;
+use crate::core::stored::notes::ReceivedConfig;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::placement;

@@ -6,10 +6,10 @@
 //! operator has removed that file. The operator may add or remove files at any time, not only when
 //! a list arrives.
 
-use crate::core::domu_list::DomuList;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::protocol;
+use crate::core::stored::domu_list::DomuList;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{config_copies, domu_lists};
 use crate::system::System;

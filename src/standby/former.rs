@@ -2,9 +2,9 @@
 //! because it never connects to that host again.
 
 use crate::core::fencing::DataState;
-use crate::core::former_replica::{FormerReplica, MoveNews};
 use crate::core::inventory::UnfinishedDisk;
-use crate::core::message::Message;
+use crate::core::stored::former_replica::{FormerReplica, MoveNews};
+use crate::core::words::message::Message;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::{disk_jobs, former_replicas};

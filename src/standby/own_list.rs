@@ -5,10 +5,7 @@
 //! tell a missing file from an unreadable one, so that an error does not look like a removal.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::inventory::{ConfigSummary, domu_of};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::{Home, Placement, Whereabouts, is_own_entry};
 use crate::core::protocol::hex;
 use crate::core::standby::describe::{
@@ -16,6 +13,9 @@ use crate::core::standby::describe::{
 };
 use crate::core::storage::volumes::written_shared_volumes;
 use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::core::stored::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{autostart_files, domu_lists};

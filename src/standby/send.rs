@@ -7,19 +7,21 @@
 //! its digest. It tells the next sync whether another transfer is *due*.
 
 use super::{copies, own_list};
-use crate::core::command::OwnCommand;
-use crate::core::domu_list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::links;
-use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::former_replica::FormerReplica;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::protocol::hex;
-use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
-use crate::core::status_file::Moment;
-use crate::core::xen::Toolstack;
+use crate::core::stored::domu_list::{
+    ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu,
+};
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::words::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::forks;

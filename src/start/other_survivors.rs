@@ -16,16 +16,16 @@
 //! Neither may destroy the *proof* that A has stayed away, without which A no longer counts as
 //! dead. That proof is the bitmap UUID that each survivor keeps for A. A resync rewrites this UUID
 //! on its target, which then saves a *note* of the UUID that the new one stands for. The details
-//! are in [`crate::core::absence`].
+//! are in [`crate::core::stored::absence`].
 //!
 //! The guest is down, so an error here is logged and does not stop its start. `failover` and
 //! `status --fleet` compare the disks afterwards.
 
-use crate::core::absence::AbsentPeer;
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
+use crate::core::stored::absence::AbsentPeer;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::drbd::{PeerConnection, get_gi};
 use crate::fleet::survivors;
 use crate::host::act::connections;

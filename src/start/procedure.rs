@@ -13,13 +13,13 @@
 //! 4. `finish` creates the domU, or `give_up` demotes the disks again. Both save the boot state.
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
-use crate::core::exit::Failure;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, PeerAnswers, Permit};
-use crate::core::status_file::Moment;
 use crate::core::storage::start_needs_all_sharing_hosts;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::exit::Failure;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::ResourceName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;

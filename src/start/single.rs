@@ -4,23 +4,23 @@
 //! The steps are: find the config, ask the gate, claim the disks, create the domain, and record
 //! where the domU now runs.
 
-use crate::core::asked::IfRequested;
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::Domu;
+use crate::core::host_facts::asked::IfRequested;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, StartCause};
-use crate::core::status_file::Moment;
 use crate::core::storage;
 use crate::core::storage::own_resources_of;
-use crate::core::xen::Toolstack;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, add_host};
+use crate::core::words::xen::Toolstack;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};

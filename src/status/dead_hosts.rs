@@ -1,11 +1,11 @@
 //! The hosts that were declared dead, below the table of `status` and in `--json`.
 
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DeadHost;
-use crate::core::file_error::printable;
+use crate::core::config::file_error::printable;
 use crate::core::inventory::Inventory;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

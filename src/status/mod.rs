@@ -15,10 +15,10 @@ mod table;
 pub(crate) mod where_is;
 
 use crate::cli::status::StatusArgs;
-use crate::core::advice::Note;
-use crate::core::diagnostic::Subject;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{BadName, DomuName};
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{BadName, DomuName};
 use crate::host::context::Context;
 use crate::system::SleepEnd;
 use report::ProblemReport;

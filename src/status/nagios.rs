@@ -6,14 +6,14 @@
 
 use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
-use crate::core::advice::{Advice, Note};
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::exit::{Exit, Failure};
-use crate::core::file_error::printable;
+use crate::core::config::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::health::{Finding, Level};
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::join;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::join;
 use crate::host::context::Context;
 use crate::system::console::RedirectedConsole;
 use crate::system::{To, shortened};

@@ -9,11 +9,11 @@
 
 use super::report::ReportedFleet;
 use crate::cli::status::StatusArgs;
-use crate::core::diagnostic::{Diagnostic, Severity};
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::inventory::notifier::{Notifier, NotifyTurn};
-use crate::core::message::{Message, ToMessage};
+use crate::core::words::diagnostic::{Diagnostic, Severity};
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::{Message, ToMessage};
 use crate::host::context::Context;
 use crate::host::store::notifier;
 use crate::msg;
@@ -268,9 +268,9 @@ fn is_figure(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::advice::Note;
-    use crate::core::diagnostic::Subject;
-    use crate::core::message::Message;
+    use crate::core::words::advice::Note;
+    use crate::core::words::diagnostic::Subject;
+    use crate::core::words::message::Message;
 
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();

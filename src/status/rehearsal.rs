@@ -5,9 +5,9 @@
 //! lack the memory for the domUs of the dying one.
 
 use super::report::ProblemReport;
-use crate::core::advice::Note;
 use crate::core::fleet::{Domu, Fleet, Rehearsal};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Note;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::system::System;
 use serde::Serialize;

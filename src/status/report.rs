@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 
 use crate::cli::status::StatusArgs;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::exit::Exit;
 use crate::core::fleet::{
     Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, Verdict, join_by_cause,
 };
 use crate::core::inventory::HostProblem;
 use crate::core::inventory::notifier::Notifier;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::table_cell::Color;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::exit::Exit;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

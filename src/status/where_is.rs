@@ -2,10 +2,10 @@
 
 use super::missing_hosts::MissingHosts;
 use crate::cli::status::WhereArgs;
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, join};
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, join};
 use crate::fleet::{ask_all, domu_not_found, other_host_of_domu};
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;

@@ -1,10 +1,10 @@
 //! Standard output and standard error, for a person or a program.
 
-use crate::core::advice::Advice;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::DomuName;
-use crate::core::status_file::Moment;
-use crate::core::table_cell::{Color, TableCell};
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::DomuName;
+use crate::core::words::table_cell::{Color, TableCell};
 use crate::messages::{Language, layout};
 use anstyle::{AnsiColor, Style};
 use clap::ColorChoice;

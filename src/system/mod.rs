@@ -39,7 +39,7 @@ mod wire;
 pub(crate) mod workers;
 mod xenstore;
 
-pub use crate::core::lock_holder::{LockHolder, LockHolderState};
+pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;

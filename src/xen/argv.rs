@@ -1,8 +1,8 @@
 //! The calls of `xl`, `xm` and `xenstore-watch` that callers run themselves, in parallel with
 //! others or while they watch the output.
 
-use crate::core::names::{DomuName, HostName};
-use crate::core::xen::Toolstack;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
 use crate::system::{Call, quoted};
 
 /// The call that prints the hypervisor's version and the host's memory.
@@ -35,7 +35,7 @@ pub(crate) fn create_dry_run(toolstack: Toolstack, config: &str) -> Call {
 
 /// `xl migrate [options] [-s TRANSPORT] DOMU HOST`, or `xm migrate [options] DOMU HOST`.
 ///
-/// The options are those in migrate-tab.txt, checked by [`crate::core::migrate_options::check`].
+/// The options are those in migrate-tab.txt, checked by [`crate::core::config::migrate_options::check`].
 /// The transport replaces `ssh`; `xm` has no such option. There is no time limit, because only the
 /// caller knows how long the memory may take.
 pub(crate) fn migrate(

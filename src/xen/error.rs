@@ -3,9 +3,9 @@
 //! [`classify_failure`] turns the output of a failed `xl` or `xm` into a [`XenError`], whose
 //! variant tells what is known afterwards. A [`ConfigError`] is for reading a domU's config.
 
-use crate::core::file_error::printable;
-use crate::core::plain_text;
-use crate::core::xen::Toolstack;
+use crate::core::config::file_error::printable;
+use crate::core::config::plain_text;
+use crate::core::words::xen::Toolstack;
 use crate::system::{Call, CallError, ExitStatus, Output, shortened};
 use crate::xen::migrate_log;
 use thiserror::Error;

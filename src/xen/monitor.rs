@@ -13,7 +13,7 @@
 //! ```
 
 use crate::core::snapshot::Crash;
-use crate::core::xen::Domain;
+use crate::core::words::xen::Domain;
 use crate::system::System;
 use std::path::Path;
 
@@ -137,7 +137,7 @@ fn read_or_empty(system: &dyn System, path: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::xen::DomainState;
+    use crate::core::words::xen::DomainState;
     use crate::system::fake::FakeSystem;
 
     #[test]

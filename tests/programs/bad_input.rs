@@ -8,10 +8,10 @@ use sim::io_errors::IoErrors;
 use sim::{Action, DiskForm, Lab, Quirk, Ran, When};
 use std::io;
 use xen_drbd::applets;
+use xen_drbd::core::config::migrate_tab::MAX_ENTRIES;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::migrate_tab::MAX_ENTRIES;
 use xen_drbd::core::protocol;
-use xen_drbd::core::xen::Toolstack;
+use xen_drbd::core::words::xen::Toolstack;
 use xen_drbd::host::context::Environment;
 
 const A: &str = "dom0-alpha";

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use tempfile::TempDir;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::xen::Toolstack;
+use xen_drbd::core::words::xen::Toolstack;
 
 /// The path of a released executable. The tests run at the same time, and only one may build it.
 fn released(commit: &str) -> String {

@@ -111,6 +111,17 @@ fn no_module_of_core_imports_a_later_one() {
 }
 
 #[test]
+fn core_has_few_loose_files() {
+    let mut loose = Vec::new();
+    for (file, _) in sources() {
+        if file.starts_with("src/core/") && file.split('/').count() == 3 {
+            loose.push(file);
+        }
+    }
+    assert!(loose.len() <= 10, "{loose:#?}");
+}
+
+#[test]
 fn imports_within_core_are_seen_however_they_are_written() {
     let found = |path, text| Vec::from_iter(core_modules_imported(path, text));
     let text = "use crate::core::{drbd::{Role, Disk}, xen};\nuse crate::{core::fleet, msg};";
@@ -154,13 +165,21 @@ fn core_modules_imported(path: &str, text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn batch_and_autostart_have_no_circle_of_imports() {
-    for folder in ["batch", "autostart"] {
+fn these_folders_have_no_circle_of_imports() {
+    let folders = [
+        "batch",
+        "autostart",
+        "core/words",
+        "core/host_facts",
+        "core/config",
+        "core/stored",
+    ];
+    for folder in folders {
         let mut imports: BTreeMap<String, String> = BTreeMap::new();
         for (file, text) in sources() {
             let module = file.strip_prefix(&format!("src/{folder}/"));
             if let Some(module) = module.and_then(|path| path.split(['/', '.']).next()) {
-                let own = format!("use crate::{folder}::");
+                let own = format!("use crate::{}::", folder.replace('/', "::"));
                 let lines = tests_cut(&text).split(&own).skip(1);
                 let paths: Vec<&str> = lines.filter_map(|rest| rest.split(';').next()).collect();
                 // A folder counts as one module, with the imports of all its files.

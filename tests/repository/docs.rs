@@ -3,7 +3,7 @@
 use clap::{Command, CommandFactory};
 use std::fs;
 use std::path::{Path, PathBuf};
-use xen_drbd::core::exit::Exit;
+use xen_drbd::core::words::exit::Exit;
 
 #[test]
 fn every_link_leads_somewhere() {

@@ -5,7 +5,7 @@ use clap::{Command, CommandFactory};
 use sim::Lab;
 use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;
 use xen_drbd::cli::xen_migrate::XenMigrateCli;
-use xen_drbd::core::message::Message;
+use xen_drbd::core::words::message::Message;
 use xen_drbd::messages::Language;
 
 /// The sentence of each `msg!`, after the name of its file.

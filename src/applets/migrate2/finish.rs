@@ -6,10 +6,10 @@
 use super::snapshots::full_snapshot;
 use super::steps::{add_arrival_to_history, log_action};
 use crate::core::action::Action;
-use crate::core::message::Message;
 use crate::core::migration::{arrival, authorize::permit};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};

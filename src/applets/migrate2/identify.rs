@@ -4,8 +4,8 @@
 //! Without that option, the name in the request counts if the request comes from its address.
 
 use crate::cli::xen_migrate::Migrate2Args;
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::Call;

@@ -6,12 +6,12 @@
 //! them. Any other action gets a new reading, and so does the action after it.
 
 use crate::core::action::Action;
-use crate::core::exit::Exit;
-use crate::core::history::Operation;
-use crate::core::message::Message;
 use crate::core::migration::authorize::permit;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::status_file::StateEntry;
+use crate::core::stored::history::Operation;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::exit::Exit;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::hostname;

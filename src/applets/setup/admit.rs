@@ -8,12 +8,12 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::way_back::{authorized_keys_path, plain_key};
-use crate::core::command::OwnCommand;
 use crate::core::login::key_lines::{
     KeyRights, has_key, key_line, with_fleet_key, with_new_addresses,
 };
-use crate::core::message::Message;
-use crate::core::names::{HostName, join, unique};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join, unique};
 use crate::host::act::add_lines::add_lines;
 use crate::msg;
 use crate::peer::{host_keys, ssh};

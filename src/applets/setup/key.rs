@@ -2,9 +2,9 @@
 //! replaced.
 
 use crate::applets::rename;
-use crate::core::advice::Advice;
-use crate::core::exit::{Failure, failed};
-use crate::core::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;

@@ -19,13 +19,13 @@ mod way_back;
 
 use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{HostArgument, SetupArgs};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::key_lines::{KeyRights, key_line};
 use crate::core::login::{self, LoginObstacle};
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, join};
-use crate::core::rename::HostRename;
+use crate::core::stored::rename::HostRename;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::store::status_file;
 use crate::msg;

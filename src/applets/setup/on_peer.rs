@@ -4,11 +4,11 @@
 use super::PeerSetup;
 use super::command_to_repeat;
 use crate::applets::send_stream::SSH_ERROR;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure, failed};
 use crate::core::login::key_lines::{KeyRights, rights_of};
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;

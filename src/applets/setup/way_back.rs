@@ -8,12 +8,12 @@
 use super::PeerSetup;
 use super::{program_here, program_on_peer};
 use crate::cli::xen_migrate::addresses;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::login::key_lines::{FLEET_OPTION, KeyRights, key_line};
 use crate::core::login::{self, AUTHORIZED_KEYS};
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::msg;

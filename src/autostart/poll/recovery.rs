@@ -5,8 +5,8 @@
 //! target only after a usual pause.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::names::{DomuName, HostName};
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::recover;

@@ -6,14 +6,14 @@
 
 use super::{Round, RoundScope};
 use crate::autostart::pause::StartPause;
-use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::StartOutcome;
-use crate::core::exit::Exit;
-use crate::core::message::ToMessage;
-use crate::core::names::DomuName;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
-use crate::core::status_file::Moment;
 use crate::core::storage::all_resources_of;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::exit::Exit;
+use crate::core::words::message::ToMessage;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;

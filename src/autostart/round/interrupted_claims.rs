@@ -5,8 +5,8 @@
 //! still there at the end of a round is left over, unless another command is working on the domU.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};

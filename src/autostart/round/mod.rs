@@ -16,9 +16,9 @@ mod unreadable;
 
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::boot_state::{BootState, DecisionEntry};
-use crate::core::exit::{Exit, Failure, failed};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
+use crate::core::words::exit::{Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::fleet::survivors;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
@@ -196,7 +196,7 @@ impl Round {
     /// A declaration counts only while DRBD's bitmap UUID for the dead host is unchanged, which
     /// proves that the host has stayed absent. A resync between the survivors rewrites that UUID on
     /// its target, so the target has to get the proof back from the others (see
-    /// [`crate::core::absence`]). That must be repeated when a running resync has ended. Such
+    /// [`crate::core::stored::absence`]). That must be repeated when a running resync has ended. Such
     /// resources are kept in `resyncing`, and watched.
     fn renew_absence_proofs(
         &mut self,

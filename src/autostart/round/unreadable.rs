@@ -2,12 +2,12 @@
 //! The domUs concerned wait, so that the daemon checks them again.
 
 use super::{RoundScope, RoundTrigger};
-use crate::core::advice::Note;
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::start::Decision;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, NamedConfig};
 use crate::msg;

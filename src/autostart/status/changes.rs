@@ -11,16 +11,16 @@
 //! * `Fault`: its config cannot be used.
 
 use super::input::StatusInput;
-use crate::core::advice::Note;
 use crate::core::autostart::boot_state::{DecisionEntry, StartOutcome};
-use crate::core::diagnostic::Diagnostic;
 use crate::core::fleet::DomuState;
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{DiskSnapshot, is_shared_only};
-use crate::core::table_cell::TableCell;
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::Diagnostic;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
+use crate::core::words::table_cell::TableCell;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

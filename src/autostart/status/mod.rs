@@ -16,13 +16,13 @@ mod input;
 
 pub(crate) use explain::explain;
 
-use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
-use crate::core::diagnostic::Diagnostic;
-use crate::core::exit::CommandResult;
-use crate::core::message::{Message, ToMessage};
-use crate::core::status_file::Moment;
-use crate::core::table_cell::TableCell;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::diagnostic::Diagnostic;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::table_cell::TableCell;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::observe::inspect;

@@ -4,9 +4,9 @@
 use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BatchPlan;
-use crate::core::command::OwnCommand;
-use crate::core::exit::CommandResult;
-use crate::core::status_file::PATH as STATE_FILE;
+use crate::core::stored::status_file::PATH as STATE_FILE;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::CommandResult;
 use crate::host::context::Context;
 use crate::host::store::shutdown_list::{self, EvacuatedDomus};
 use crate::host::store::status_file;

@@ -8,11 +8,11 @@ use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::recover_first::Recovery;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BlockedDomu;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::exit::CommandResult;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::DomuName;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::DomuName;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
 

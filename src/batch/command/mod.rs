@@ -21,7 +21,7 @@ use crate::batch::result::BatchEnd;
 use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BatchPlan;
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;

@@ -20,11 +20,11 @@ mod visitors;
 
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::command::OwnCommand;
-use crate::core::exit::combined_exit;
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Fleet, is_resyncing};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::combined_exit;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;

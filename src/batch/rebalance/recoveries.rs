@@ -6,9 +6,9 @@
 
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, Problem};
-use crate::core::names::{DomuName, HostName};
 use crate::core::replication::mismatch::ReplicaMismatch;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 

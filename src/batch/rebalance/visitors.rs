@@ -10,11 +10,11 @@
 use super::recoveries::needs_a_person;
 use crate::batch::forecast::Visitor;
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
-use crate::core::exit::Exit;
 use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::Exit;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::migration::session;

@@ -7,13 +7,13 @@
 use super::{reverse_advice, snapshot_request, where_advice};
 use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::run::BatchRun;
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;

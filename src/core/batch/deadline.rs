@@ -5,14 +5,14 @@
 //! migration's time has two parts: the copy of the memory, which grows with the domU's size, and
 //! the steps before and after it, which do not.
 
-use crate::core::advice::Advice;
 use crate::core::batch::PlannedMigration;
-use crate::core::command::OwnCommand;
-use crate::core::history::{HistoryRecord, MemoryCopy};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join};
-use crate::core::settings::SettingsFile;
+use crate::core::config::settings::SettingsFile;
+use crate::core::stored::history::{HistoryRecord, MemoryCopy};
 use crate::core::wire::options::Rate;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use std::collections::BTreeMap;
 use std::time::Duration;

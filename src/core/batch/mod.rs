@@ -20,13 +20,13 @@ pub(crate) mod planner;
 pub mod queue;
 
 use crate::core::action::Step;
-use crate::core::advice::Advice;
 use crate::core::batch::queue::Queues;
-use crate::core::check::Check;
-use crate::core::message::Message;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::{DomuName, HostName};
 use crate::core::packing::{self, MemoryDemand, MemoryOnHost, UNLIMITED_MIB};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// A domU that is to migrate.

@@ -1,11 +1,11 @@
 //! Decides whether an objection to a migration may go away without a person's help, as a resync or
 //! a reboot of the guest does. A host that is evacuated delays its shutdown only for those.
 
-use crate::core::check::Check;
 use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::Objection;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::xen::ShutdownReason;
+use crate::core::words::check::Check;
+use crate::core::words::xen::ShutdownReason;
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
 pub(crate) fn is_temporary(

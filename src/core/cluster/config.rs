@@ -2,7 +2,7 @@
 
 use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SYNC_SECONDS};
 use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
-use crate::core::names::{HostName, has_host};
+use crate::core::words::names::{HostName, has_host};
 use std::net::IpAddr;
 
 pub(crate) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";

@@ -1,8 +1,8 @@
 //! Whether a member has what `setup ALL --cluster` would install today, and whether that works.
 
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
-use crate::core::names::HostName;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

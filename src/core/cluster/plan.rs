@@ -1,13 +1,13 @@
 //! Decides what `setup ALL --cluster` installs, or why it must not, and whether it can be undone.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, Member, is_placeholder};
 use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::watchdog::WatchdogDevice;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host, join, unique};
 use crate::core::power::POWER_TAB;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

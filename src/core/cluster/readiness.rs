@@ -3,12 +3,12 @@
 
 use super::failed_fence::FailedFence;
 use super::switch_check::SwitchFault;
-use crate::core::advice::{Advice, Note};
-use crate::core::message::Message;
-use crate::core::names::{HostName, join};
+use crate::core::config::settings::{ACCEPT_BMC_ONLY, ACCEPT_ONE_NETWORK, advice_to_accept};
 use crate::core::power::POWER_TAB;
-use crate::core::settings::{ACCEPT_BMC_ONLY, ACCEPT_ONE_NETWORK, advice_to_accept};
-use crate::core::stored_note::StoredNote;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join};
+use crate::core::words::stored_note::StoredNote;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

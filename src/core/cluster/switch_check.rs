@@ -3,11 +3,11 @@
 //! A BMC has few sessions, and locks an account after a few wrong passwords. So the hosts ask at
 //! different minutes of the hour, and ever more rarely after a failure.
 
-use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::core::power::{Power, WayReading};
-use crate::core::status_file::Moment;
-use crate::core::stored_note::StoredMessage;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredMessage;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

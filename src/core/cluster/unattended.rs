@@ -4,11 +4,11 @@ use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Fencing, Replica, ResourceConfig, Role, Suspension};
-use crate::core::failover_result::FailoverResult;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, ResourceName};
-use crate::core::status_file::Moment;
-use crate::core::stored_note::as_paragraphs;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::stored_note::as_paragraphs;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! sbd and its watchdog device: what a host has, and what it should have.
 
-use crate::core::settings::shell_value;
+use crate::core::config::settings::shell_value;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const SBD_SETTINGS: &str = "/etc/default/sbd";

@@ -9,10 +9,10 @@ use super::new_replica::{
 use super::resync::undecided_options;
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
-use crate::core::advice::Note;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
-use crate::core::names::{HostName, ResourceName, join};
+use crate::core::words::advice::Note;
+use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;
 use std::net::SocketAddr;
 

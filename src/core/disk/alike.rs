@@ -3,10 +3,10 @@
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey};
 use super::volume::{LvmVolume, VolumeName};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::Site;
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks the volume groups that are to get a replica.

@@ -8,10 +8,10 @@ use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
 use super::survey::Survey;
 use super::volume::VolumeName;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::names::HostName;
-use crate::core::size::Size;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
+use crate::core::words::size::Size;
 use crate::msg;
 
 /// One plan for each saved job on a disk that `is_meant`.

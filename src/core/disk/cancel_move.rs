@@ -10,10 +10,10 @@ use super::relocate::{have_all_switched, permit};
 use super::removal::Removal;
 use super::survey::Survey;
 use super::volume::VolumeName;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes;
+use crate::core::stored::notes;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 pub(super) fn take_back_move(

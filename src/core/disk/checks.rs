@@ -5,11 +5,11 @@ use super::job::DiskJob;
 use super::plan::check_hosts_answer;
 use super::relocate::{needs_consent, with_valid_consent};
 use super::survey::{HostDisks, Survey};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::terms::ALGORITHMS;
-use crate::core::names::HostName;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks that an existing disk is of the kind that this verb knows.

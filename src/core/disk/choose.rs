@@ -4,9 +4,9 @@
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, UsedByDrbd};
 use super::volume::VolumeName;
-use crate::core::advice::Note;
-use crate::core::message::Message;
-use crate::core::names::{HostName, join, unique};
+use crate::core::words::advice::Note;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join, unique};
 use crate::msg;
 use std::net::IpAddr;
 

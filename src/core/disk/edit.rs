@@ -1,13 +1,13 @@
 //! Changes to the operator's files. Everything but the words in question stays as it is.
 
 use super::conf_text::{Statement, statements, with_replacements, without_secrets};
-use crate::core::advice::{Advice, Note};
-use crate::core::domu_list::ListedEntry;
+use crate::core::config::file_error::printable;
+use crate::core::config::{migrate_tab, plain_text};
 use crate::core::drbd::layout::Site;
-use crate::core::file_error::printable;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::{migrate_tab, plain_text};
+use crate::core::stored::domu_list::ListedEntry;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;

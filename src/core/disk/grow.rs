@@ -9,12 +9,12 @@ use super::new_replica::{await_resync, check_adjust, demotions};
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use super::volume::LvmVolume;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::size::{MIB, Size};
 use crate::core::snapshot::verify_is_owed;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::size::{MIB, Size};
 use crate::msg;
 
 /// Whether the disk is smaller than `size`. One that is plainly larger is refused.

@@ -3,10 +3,10 @@
 use super::edit::FileChange;
 use super::volume::VolumeName;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::former_replica::FormerReplica;
 use crate::core::lifecycle::events::replica_move::MoveWrite;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::size::Size;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::size::Size;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,10 +4,10 @@
 use super::permit::{DiskCopy, may_give_up};
 use super::survey::{HostDisks, Survey};
 use super::volume::{LvmVolume, VolumeName};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::names::{HostName, ResourceName};
-use crate::core::size::Size;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::size::Size;
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]

@@ -6,12 +6,12 @@ use super::left_volumes::LeftVolumes;
 use super::new_replica::resync_of;
 use super::resync::Pace;
 use super::survey::Survey;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Disk;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::size::Size;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::words::size::Size;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

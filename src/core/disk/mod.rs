@@ -33,8 +33,8 @@ pub(crate) mod survey;
 mod target;
 pub(crate) mod volume;
 
-use crate::core::advice::Note;
-use crate::core::names::HostName;
+use crate::core::words::advice::Note;
+use crate::core::words::names::HostName;
 use edit::FileChange;
 use job::{DiskJob, DiskWork, NextStep};
 use survey::Survey;

@@ -4,11 +4,11 @@
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep};
 use super::survey::{HostDisks, Survey};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica, Role};
-use crate::core::former_replica::last_move_number;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::stored::former_replica::last_move_number;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 
 /// Another host has a whole copy, and nothing that the operator wants is only in this one.

@@ -10,13 +10,13 @@ use super::request::{DiskRequest, DiskWish};
 use super::space::check_space;
 use super::survey::Survey;
 use super::{add, cancel, conf_changes, domus, grow, rebuild, relocate, target};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
-use crate::core::similar::did_you_mean;
-use crate::core::size::Size;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::words::similar::did_you_mean;
+use crate::core::words::size::Size;
 use crate::msg;
 
 #[derive(Debug, Default)]

@@ -7,11 +7,11 @@ use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
 use super::survey::{HostDisks, Survey};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
-use crate::core::former_replica::last_move_number;
-use crate::core::names::{HostName, ResourceName, has_host};
+use crate::core::stored::former_replica::last_move_number;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, ResourceName, has_host};
 use crate::msg;
 
 /// Refuses to replace what may be good data.

@@ -12,11 +12,11 @@ use super::new_replica::{
 };
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::{Replica, Role};
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// A job, and how far the hosts show it to be.

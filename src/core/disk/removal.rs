@@ -6,14 +6,14 @@ use super::edit::FileChange;
 use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
-use crate::core::size::Size;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::size::Size;
 use crate::msg;
 
 #[derive(Debug)]

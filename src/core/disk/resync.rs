@@ -1,7 +1,7 @@
 //! How fast a resync is allowed to be, and how fast it is.
 
-use crate::core::message::{Message, ToMessage};
-use crate::core::size::Size;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::size::Size;
 use crate::msg;
 use serde::Serialize;
 use std::time::Duration;

@@ -4,9 +4,9 @@
 use super::job::{DiskStep, DiskTask};
 use super::survey::{HostDisks, Survey};
 use super::volume::{LvmVolume, VolumeName};
-use crate::core::advice::{Advice, Note};
-use crate::core::names::HostName;
-use crate::core::size::Size;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::HostName;
+use crate::core::words::size::Size;
 use crate::msg;
 use std::collections::BTreeMap;
 

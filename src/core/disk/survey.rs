@@ -5,20 +5,20 @@ use super::conf_text::statements;
 use super::edit::{FileChange, FileText};
 use super::job::{DiskJob, DiskStep};
 use super::volume::{LvmVolume, VolumeGroup, VolumeName};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{
     ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig, Role,
 };
-use crate::core::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::inventory::ConfigSummary;
-use crate::core::last_primary::LastPrimaries;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
-use crate::core::notes::AbandonedData;
-use crate::core::size::Size;
+use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
+use crate::core::stored::last_primary::LastPrimaries;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, unique};
+use crate::core::words::size::Size;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,11 +9,11 @@
 //! DRBD": the domU could then be started twice. Any other path may still lie on DRBD, as a logical
 //! volume can. [`crate::core::storage`] finds that out.
 
-use crate::core::command::OwnCommand;
+use crate::core::config::file_error::quoted;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, ResourceConfig, UnusableResource};
-use crate::core::file_error::quoted;
-use crate::core::names::ResourceName;
-use crate::core::xen::DomainDisk;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::ResourceName;
+use crate::core::words::xen::DomainDisk;
 
 /// How a disk uses DRBD, by its name alone.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,8 +14,8 @@ pub(crate) use crate::core::domu_config::disks::{
 };
 
 use crate::core::domu_config::settings::Settings;
-use crate::core::needs::Needs;
-use crate::core::xen::DomainDisk;
+use crate::core::host_facts::needs::Needs;
+use crate::core::words::xen::DomainDisk;
 use serde::{Deserialize, Serialize};
 
 /// The configs of the domUs that are started at boot.

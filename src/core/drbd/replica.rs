@@ -3,7 +3,7 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Replication, ResourceConfig, Role, Suspension};
-use crate::core::names::ResourceName;
+use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

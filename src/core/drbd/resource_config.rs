@@ -3,7 +3,7 @@
 
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Options, Peer, Protocol, Replica};
-use crate::core::names::{HostName, ResourceName, join};
+use crate::core::words::names::{HostName, ResourceName, join};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -16,15 +16,15 @@
 
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::core::replication::connect;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::msg;
 
 /// The hosts that must be dead for the failover of one domU.

@@ -2,7 +2,7 @@
 //!
 //! Once a host is declared dead, starts no longer wait for it. The declaration is saved for each
 //! disk, and *counts* for a disk only while that disk is *ahead* of the dead host: it has begun a
-//! DRBD data generation that the host has not seen (see [`crate::core::dead_host`]).
+//! DRBD data generation that the host has not seen (see [`crate::core::stored::dead_host`]).
 //!
 //! This module only plans. It goes through all domUs, and collects in a [`Declaration`] which disks
 //! may be covered, what else has to be done, and what the operator must be told.
@@ -11,14 +11,14 @@
 //! A domU is *left down* if the failover does not start it because it was, or may have been,
 //! stopped on purpose. The *runner* of a domU is the host on which it runs.
 
-use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
-use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::is_home_dead;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

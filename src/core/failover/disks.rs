@@ -11,13 +11,13 @@
 //!   consent, data that may be the newest will do.
 
 use super::FailoverRefusal;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::ResourceName;
 use crate::core::start::{Decision, Permit, StartCause};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// What this host knows about a domU that is to be failed over, without asking others.

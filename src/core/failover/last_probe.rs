@@ -4,7 +4,7 @@
 //! domUs in separate processes, and the host may come back meanwhile. So these processes share a
 //! [`LastProbe`], and a start needs a recent one.
 
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 

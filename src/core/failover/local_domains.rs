@@ -1,10 +1,10 @@
 //! What a failover does about the domains that the domU already has on this host.
 
 use super::FailoverRefusal;
-use crate::core::advice::Advice;
 use crate::core::fleet::{DomuOnHost, is_useless_migration_domain};
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::HostName;
 
 /// Which domains of the domU this host has before a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

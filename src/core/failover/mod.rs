@@ -35,11 +35,11 @@ pub(crate) use local_domains::{advice_if_dead, check_local_domains};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host};
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host};
 use crate::msg;
 use dead_hosts::DeadHosts;
 

@@ -6,14 +6,14 @@
 //! another host that was asked what it sees of the dead one.
 
 use crate::core::action::Side;
-use crate::core::advice::{self, Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::NoAnswer;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
-use crate::core::status_file::StateEntry;
-use crate::core::xen::Domain;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::{self, Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join};
+use crate::core::words::xen::Domain;
 use crate::msg;
 
 /// Why a failover is refused.

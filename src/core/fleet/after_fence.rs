@@ -2,14 +2,14 @@
 //! come of its failover.
 
 use super::cluster::ClusterAdvice;
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::{FenceRecord, is_stalled_by_fencing};
-use crate::core::command::OwnCommand;
-use crate::core::failover_result::DomuOutcome;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::stored::failover_result::DomuOutcome;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 

@@ -4,10 +4,10 @@
 use super::problem::LinkFix;
 use super::{DomuProblem, Problem};
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 
 /// What several domUs can suffer from, although their problems read differently.

@@ -1,14 +1,14 @@
 //! Whether the cluster would fail a dead host over now, and what it does about one that is missing.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host, join};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// What the cluster does about a host that does not answer.

@@ -1,11 +1,11 @@
 //! The conditions of "ready" that only the running Corosync and sbd show.
 
 use super::Fleet;
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::daemons::{FIRST_PORT, STATE_FOLDER};
-use crate::core::diagnostic::Subject;
-use crate::core::names::{HostName, join};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{HostName, join};
 use crate::msg;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

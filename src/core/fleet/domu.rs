@@ -8,13 +8,13 @@ use super::hosts::{AnswerStatus, Fleet};
 use super::location::Location;
 use super::namesakes::Namesake;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
-use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::names::{DomuName, HostName, has_host};
-use crate::core::notes::StopMark;
+use crate::core::host_facts::contact::Ability;
 use crate::core::placement::{DesiredState, HostRecords, Placement};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::notes::StopMark;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::{DomuName, HostName, has_host};
 use crate::msg;
 
 /// One domU on all hosts that have answered.

@@ -1,9 +1,9 @@
 //! The problem of a host whose own disk has failed, while the domU on it is another host's.
 
 use super::on_host::DiskOnHost;
-use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::HostProblem;
+use crate::core::words::advice::Advice;
 use crate::msg;
 
 /// The problem if the replica has lost its disk. `configured` is its resource in drbd.conf.

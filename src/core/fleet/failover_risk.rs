@@ -5,15 +5,15 @@
 //! *dying host* is that host. The *standby* is the one of the remaining hosts that would start the
 //! domU.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
+use crate::core::config::settings::{ACCEPT_LOW_MEMORY, advice_to_accept};
 use crate::core::fleet::{Cause, RoomPlan};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
-use crate::core::network::LostUplink;
-use crate::core::settings::{ACCEPT_LOW_MEMORY, advice_to_accept};
+use crate::core::host_facts::network::LostUplink;
 use crate::core::standby::selection::SkipReason;
 use crate::core::storage::DiskSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// A domU that would hang after the death of a host, or that a failover would not bring back.

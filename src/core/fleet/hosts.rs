@@ -13,13 +13,13 @@
 //! `same_host`. `==` is only for the name that a host gives itself in its inventory.
 
 use super::WitnessedGuests;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, join};
-use crate::core::similar::did_you_mean;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::words::similar::did_you_mean;
 use crate::msg;
 use std::collections::HashSet;
 use std::fmt;

@@ -4,8 +4,8 @@ use super::hosts::AnswerStatus;
 use super::on_host::has_never_run;
 use super::problem::Problem;
 use super::{DiskOnHost, Domu, DomuOnHost};
-use crate::core::advice::Advice;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, HostName};
 
 impl DomuOnHost<'_> {
     /// The other host of an unfinished migration, if DRBD has lost it.

@@ -4,13 +4,13 @@
 //! [`how_to_start`] makes the choice. The methods of the same name gather the facts for it from
 //! what a host has shown.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
-use crate::core::names::{DomuName, HostName};
+use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// A domU that is down, on the host that would start it.

@@ -6,13 +6,13 @@
 
 use super::domu::Domu;
 use super::hosts::{AnswerStatus, Fleet};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
-use crate::core::last_primary::LastPrimary;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::stored::last_primary::LastPrimary;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -24,13 +24,13 @@
 //!   list that alpha has received from it. This works even if beta does not answer.
 
 use super::hosts::Fleet;
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
-use crate::core::domu_list::DomuList;
 use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
-use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::delivery::problem_of_lost_starts_at_boot;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::domu_list::DomuList;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use std::collections::BTreeSet;
 

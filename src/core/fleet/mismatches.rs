@@ -10,13 +10,13 @@
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
-use crate::core::advice::{Advice, Note};
-use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig};
-use crate::core::names::{HostName, ResourceName, unique};
+use crate::core::host_facts::contact::Ability;
 use crate::core::replication::mismatch::{self, HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::msg;
 
 impl<'a> Domu<'a> {

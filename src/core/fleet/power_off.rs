@@ -5,12 +5,12 @@ use crate::core::drbd::Replica;
 use std::collections::BTreeMap;
 
 use super::{DependencyFacts, Fleet, HostAnswer};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::inventory::{ANSWERS_PING, Inventory, Reachability};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host, join, unique};
 use crate::msg;
 
 impl Fleet {

@@ -5,18 +5,18 @@
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
 use super::Namesake;
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
-use crate::core::lock_holder::LockHolder;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::network::LostUplink;
-use crate::core::notes::AbandonedData;
+use crate::core::host_facts::lock_holder::LockHolder;
+use crate::core::host_facts::network::LostUplink;
 use crate::core::replication::connect::ConnectRefusal;
 use crate::core::replication::shared::SharedSplitBrain;
-use crate::core::status_file::{Moment, StateEntry};
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::status_file::{Moment, StateEntry};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::words::xen::{Domain, Toolstack};
 use crate::msg;
 
 /// A problem, and the host on which it is seen. Its advice is typed there.

@@ -11,12 +11,12 @@
 
 use super::Namesake;
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
-use crate::core::advice::{Advice, advice_to_pause_all};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Suspension;
 use crate::core::fleet::DomuOnHost;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::replication::connect;
+use crate::core::words::advice::{Advice, advice_to_pause_all};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 impl Problem {

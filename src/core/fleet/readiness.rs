@@ -1,14 +1,14 @@
 //! Whether the switches and keys of a cluster would work, by what each host has checked.
 
 use super::Fleet;
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::readiness::{Layout, LayoutLimit, Readiness, swapped_lines};
 use crate::core::cluster::status::{ClusterNode, NodeState};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
-use crate::core::names::{HostName, has_host, join, unique};
 use crate::core::power::POWER_TAB;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{HostName, has_host, join, unique};
 use crate::msg;
 
 impl Fleet {

@@ -6,10 +6,10 @@
 use super::Fleet;
 use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
-use crate::core::names::DomuName;
-use crate::core::names::HostName;
 use crate::core::placement::is_own_entry;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::names::DomuName;
+use crate::core::words::names::HostName;
 
 impl Domu<'_> {
     /// Reports a domU whose table entry is now only on the host that it is visiting. By the state

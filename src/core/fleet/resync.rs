@@ -6,8 +6,8 @@
 //! [`stalled_resyncs`] reports those that have not moved for too long.
 
 use crate::core::drbd::{PeerVolume, Replica, Replication};
-use crate::core::names::ResourceName;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

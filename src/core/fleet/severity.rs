@@ -5,11 +5,11 @@ use super::location::Domu;
 use super::problem::{DomuProblem, LinkEffect, Problem};
 use super::state_column::DomuState;
 use super::verdict::Verdict;
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::{Diagnostic, Severity, Subject};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 impl Problem {

@@ -1,17 +1,17 @@
 use super::testing::{TestHosts, host, no_answer, web};
 use super::*;
-use crate::core::advice::Advice;
 use crate::core::drbd::{Connection, Disk, Replication, Role};
 use crate::core::inventory::{ConfigSummary, Reachability};
 use crate::core::migration::testing::pair;
 use crate::core::snapshot::DomainNameKind;
-use crate::core::status_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
+use crate::core::stored::status_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
+use crate::core::words::advice::Advice;
 use crate::msg;
 
 /// STATE, HOST and DRBD of web.
 fn line(fleet: &Fleet) -> String {
     let domu = fleet.domu(&web());
-    let hosts = crate::core::names::join(domu.host_column(), ",");
+    let hosts = crate::core::words::names::join(domu.host_column(), ",");
     let (state, drbd) = (domu.state().label(), domu.drbd_health().label());
     format!("{state} [{hosts}] {drbd}")
 }

@@ -5,7 +5,7 @@
 use super::location::Domu;
 use super::on_host::DomuOnHost;
 use super::problem::Problem;
-use crate::core::network::{self, Bridges, LostUplink};
+use crate::core::host_facts::network::{self, Bridges, LostUplink};
 
 impl<'a> Domu<'a> {
     /// The bridges among `used` that have lost their uplink on the host of `on_host`.

@@ -2,14 +2,14 @@
 //! without a quorum reset themselves.
 
 use super::Fleet;
-use crate::core::advice::{Advice, Note};
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::installation::{Installation, QdeviceReport};
 use crate::core::cluster::status::{ClusterNode, NodeState};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
-use crate::core::message::Message;
-use crate::core::names::{HostName, has_host, join};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, has_host, join};
 use crate::msg;
 
 /// What the reboot of this host would do to others.

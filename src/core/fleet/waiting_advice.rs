@@ -3,8 +3,8 @@
 
 use super::problem::{LinkFix, Problem};
 use super::{DiskOnHost, Domu, DomuOnHost, Location};
-use crate::core::names::ResourceName;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::ResourceName;
 
 impl Domu<'_> {
     pub(super) fn must_advice_wait(&self, on: &DomuOnHost<'_>, problem: &Problem) -> bool {

@@ -1,13 +1,13 @@
 //! The part of `check` that plans `migrate ALL` and the evacuation at a shutdown, and warns if
 //! memory or time would run out. In `--json` the two checks are called `memory` and `deadline`.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::batch::BatchPlan;
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::diagnostic::Subject;
 use crate::core::health::{Finding, HostFacts};
 use crate::core::migration::{Migration, Transfer};
-use crate::core::names::join;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::join;
 use crate::msg;
 
 /// Warns if the domUs will not all have left by the deadline of the evacuation.

@@ -6,12 +6,12 @@
 
 use std::collections::HashSet;
 
-use crate::core::advice::Note;
-use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::HostProblem;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// Reports the domUs that hang, and removes the findings that call them ready to migrate. A domU

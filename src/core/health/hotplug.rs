@@ -7,17 +7,17 @@
 //! Each function examines one host. `inventory` and `health` are what that host has reported, and
 //! `facts.here` is the host on which `check` runs, and for which the advice is worded.
 
-use crate::core::advice::Note;
-use crate::core::command::OwnCommand;
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::xendomains::{
     NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting,
 };
 use crate::core::inventory::{ConfigSummary, Health, Inventory};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;
 
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.

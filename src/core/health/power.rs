@@ -1,14 +1,14 @@
 //! Whether `failover --power-off` would work now.
 
 use super::Finding;
-use crate::core::advice::Note;
 use crate::core::cluster::switch_check::WayCheck;
-use crate::core::diagnostic::Subject;
+use crate::core::config::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::fleet::Fleet;
-use crate::core::names::{HostName, has_host, unique};
 use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_separate_outlets};
-use crate::core::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
-use crate::core::similar::did_you_mean;
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{HostName, has_host, unique};
+use crate::core::words::similar::did_you_mean;
 use crate::msg;
 use std::collections::BTreeMap;
 

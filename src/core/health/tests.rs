@@ -1,13 +1,13 @@
 use super::*;
-use crate::core::asked::IfRequested;
 use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
+use crate::core::host_facts::asked::IfRequested;
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
-use crate::core::lock_holder::LockHolder;
 use crate::core::migration::testing;
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
-use crate::core::status_file::{MigrationState, Moment};
-use crate::core::xen::Toolstack;
+use crate::core::stored::status_file::{MigrationState, Moment};
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 fn health_of(end: DomuSnapshot) -> Health {

@@ -1,9 +1,9 @@
 //! What a host needs to start a domU, apart from its DRBD resources: memory, bridges and a config
 //! that boots. It is used to predict whether a failover would succeed.
 
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::storage::volumes::SharedVolume;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

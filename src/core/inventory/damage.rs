@@ -3,12 +3,12 @@
 //! `status` reports such a file as a [`DamagedFile`]: what is wrong, what is lost meanwhile, and
 //! how to mend it. `docs/architecture.md` lists the files under "Stored files".
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::inventory::HostProblem;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::status_file;
+use crate::core::stored::status_file;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -2,10 +2,10 @@
 //! others may show that it was cancelled, or that another problem has to be mended first.
 
 use super::{HostProblem, Inventory};
-use crate::core::advice::Advice;
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
-use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -2,13 +2,13 @@
 //! moves that are only half done.
 
 use super::{ConfigSummary, HostProblem, Inventory, domu_of};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, ResourceConfig, Role};
-use crate::core::former_replica::{FormerReplica, MoveNews, was_replaced};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 impl Inventory {

@@ -5,17 +5,17 @@
 //! `check --sync` does about either. The functions before it find what a config lacks or how two
 //! differ, and those after it word the advice. Each [`DomuSnapshot`] stands for one host.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::fleet::Namesake;
-use crate::core::message::Message;
-use crate::core::names::{ResourceName, join};
+use crate::core::host_facts::contact::Ability;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
 use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
-use crate::core::xen::Toolstack;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{ResourceName, join};
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// By how many MiB a domain may differ from its config. `xl list` shows a few MiB more than the
@@ -297,12 +297,12 @@ fn missed_stop_or_start(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Mes
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::asked::IfRequested;
     use crate::core::domu_config::CONFIG_COPIES_FOLDER;
     use crate::core::domu_config::settings::settings_of;
+    use crate::core::host_facts::asked::IfRequested;
     use crate::core::migration::testing::{disk, pair};
-    use crate::core::notes::{DomuNotes, ReceivedConfig};
-    use crate::core::status_file::Moment;
+    use crate::core::stored::notes::{DomuNotes, ReceivedConfig};
+    use crate::core::stored::status_file::Moment;
 
     fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {
         Some(ConfigSnapshot {

@@ -8,13 +8,13 @@
 //!
 //! `here` is the domU on the host that gets the request, and `peer` is the host that asks.
 
-use crate::core::message::Message;
-use crate::core::names::HostName;
-use crate::core::notes::StopMark;
 use crate::core::placement::HostRecords;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::notes::StopMark;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks that the peer may make this request, by what this host shows of the domU.
@@ -216,10 +216,10 @@ mod tests {
     use super::*;
     use crate::core::drbd::Role;
     use crate::core::migration::testing::{self, copy, pair};
-    use crate::core::notes::{DomuNotes, StopMark};
     use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
     use crate::core::snapshot::DomainNameKind;
-    use crate::core::status_file::{Moment, StateEntry};
+    use crate::core::stored::notes::{DomuNotes, StopMark};
+    use crate::core::stored::status_file::{Moment, StateEntry};
 
     fn state_entry(state: MigrationState) -> StateEntry {
         StateEntry {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::core::names::HostName;
+use crate::core::words::names::HostName;
 
 /// The option of `migrate2` with which a key may pass commands.
 pub(crate) const FLEET_OPTION: &str = "--fleet";

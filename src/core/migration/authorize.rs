@@ -9,12 +9,12 @@
 use crate::core::action::Action;
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.
@@ -315,7 +315,7 @@ mod tests {
     use super::*;
     use crate::core::drbd::testing::configured;
     use crate::core::drbd::{Connection, Fencing, Options};
-    use crate::core::lock_holder::LockHolder;
+    use crate::core::host_facts::lock_holder::LockHolder;
     use crate::core::migration::testing::*;
 
     /// The target's drbd.conf names the source, which it would otherwise refuse.

@@ -4,12 +4,12 @@
 //! An `end` is the snapshot of either host of the migration. The *plain name* of a domain is that
 //! of the domU, without a suffix such as `--incoming`.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::migration::split_brain;
-use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, ResourceName, join};
 use crate::msg;
 
 /// The advice to run `recover` afterwards, on either host.

@@ -14,14 +14,14 @@
 //! The last function, [`steps_to_disconnect_thirds`], is for a cold move instead.
 
 use crate::core::action::{Action, ReceiveChecks, Step};
-use crate::core::contact::Ability;
 use crate::core::drbd::{DrbdVersion, Options};
+use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
-use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
-use crate::core::xen::Toolstack;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::ResourceName;
+use crate::core::words::xen::Toolstack;
 
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///

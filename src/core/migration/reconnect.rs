@@ -7,9 +7,9 @@
 
 use crate::core::drbd::Disk;
 use crate::core::migration::split_brain::is_either_standalone;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::names::{HostName, ResourceName};
 
 /// A split brain that can be ended without a person.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,15 +5,15 @@
 //! is visiting, was taken over or was started here, also has a **way back**. That is its route if it has no entry
 //! here, and it may always be sent there by name.
 
-use crate::core::migrate_options::{self, BadOption, CheckedOptions};
-use crate::core::migrate_tab::TableEntry;
+use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
+use crate::core::config::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
-use crate::core::names::{HostName, add_host};
 use crate::core::placement::{HostRecords, home_in_migration, is_own_entry};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::storage::own_resources_of;
-use crate::core::xen::Toolstack;
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::names::{HostName, add_host};
+use crate::core::words::xen::Toolstack;
 
 /// The hosts to which a domU may migrate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -160,7 +160,7 @@ impl Migration {
 mod tests {
     use super::*;
     use crate::core::migration::testing::state_entry;
-    use crate::core::names::join;
+    use crate::core::words::names::join;
 
     fn host(name: &str) -> HostName {
         name.parse().unwrap()

@@ -2,15 +2,15 @@
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
-use crate::core::asked::IfRequested;
 use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
+use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::Migration;
-use crate::core::names::join;
 use crate::core::snapshot::*;
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::storage::{DiskSnapshot, Promoter};
-use crate::core::xen::*;
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::names::join;
+use crate::core::words::xen::*;
 
 pub(crate) use crate::core::drbd::testing::volume;
 

@@ -15,7 +15,7 @@
 //! writes those domUs into the host's *own list*, and sends that to its standbys.
 
 use super::{AtBoot, HostRecords, Whereabouts};
-use crate::core::domu_list::ListedDomu;
+use crate::core::stored::domu_list::ListedDomu;
 
 /// How a domU starts at boot on this host.
 pub(super) struct StartAtBoot {

@@ -22,11 +22,11 @@ pub(crate) use home::{home_in_migration, is_own_entry};
 pub(crate) use records::HostRecords;
 pub(crate) use takeover::needed_takeover;
 
-use crate::core::domu_list::ListedDomu;
-use crate::core::message::Message;
-use crate::core::names::HostName;
-use crate::core::notes::{self, StopMark};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::domu_list::ListedDomu;
+use crate::core::stored::notes::{self, StopMark};
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 
 /// What the files of the hosts that were asked say about a domU. "Here" is the host that has asked.
 #[derive(Debug, Clone, PartialEq, Eq)]

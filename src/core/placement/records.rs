@@ -1,13 +1,13 @@
 //! What the files of one host say about where a domU belongs. A domU's placement is resolved from
 //! the records of one host, or of all that have answered.
 
+use crate::core::config::migrate_tab::Table;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::domu_list::ListedDomu;
-use crate::core::migrate_tab::Table;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes::{StopMark, Takeover};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{StateEntry, StateFile};
+use crate::core::stored::domu_list::ListedDomu;
+use crate::core::stored::notes::{StopMark, Takeover};
+use crate::core::stored::status_file::{StateEntry, StateFile};
+use crate::core::words::names::{DomuName, HostName};
 
 /// What the files of one host say about one domU.
 #[derive(Debug, Clone)]

@@ -4,8 +4,8 @@
 //! repeats what it does not understand, so its words are shown only if they have no secret.
 
 use super::{AgentOption, Power, Switch};
-use crate::core::file_error::printable;
-use crate::core::message::Message;
+use crate::core::config::file_error::printable;
+use crate::core::words::message::Message;
 use crate::msg;
 
 /// The options whose values may be shown. All others count as secret, since a misspelt `password`

@@ -10,8 +10,8 @@
 pub(crate) mod agent;
 pub(crate) mod table;
 
-use crate::core::message::Message;
-use crate::core::names::{HostName, unique};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, unique};
 use crate::msg;
 use std::{fmt, ptr};
 

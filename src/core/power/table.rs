@@ -5,9 +5,9 @@
 //! and never quotes the file.
 
 use super::{AgentOption, Device, HOST_MAP, PowerTable, Switch, Way};
-use crate::core::file_error::Fault;
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::config::file_error::Fault;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 use std::collections::HashMap;
 

@@ -1,11 +1,11 @@
 //! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. A peer
-//! whose release is older than a request refuses it as unknown: see `Ability` in `core/contact.rs`.
+//! whose release is older than a request refuses it as unknown: see `Ability` in `core/host_facts/contact.rs`.
 //!
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
-use crate::core::names::{ResourceName, join};
-use crate::core::notes::{StopMark, Takeover};
 use crate::core::protocol::{decode_hex, hex};
+use crate::core::stored::notes::{StopMark, Takeover};
+use crate::core::words::names::{ResourceName, join};
 use std::time::Duration;
 
 /// How long a guest gets to shut down.
@@ -138,7 +138,7 @@ fn parse_resources(words: &[&str]) -> Option<Vec<ResourceName>> {
 mod tests {
     use super::*;
     use crate::core::protocol::MAX_REQUEST_BYTES;
-    use crate::core::status_file::Moment;
+    use crate::core::stored::status_file::Moment;
 
     fn parsed(words: &str) -> Option<LifecycleRequest> {
         LifecycleRequest::from_words(&words.split(' ').collect::<Vec<_>>())

@@ -38,13 +38,13 @@ pub use passed_command::PassedCommand;
 pub(crate) use receive::start_of_receive_request;
 pub(crate) use writing::scope_word;
 
-use crate::core::absence::SurvivorView;
 use crate::core::action::{Action, ReceiveChecks};
-use crate::core::former_replica::MoveNews;
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::Inquiry;
+use crate::core::stored::absence::SurvivorView;
+use crate::core::stored::former_replica::MoveNews;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 
 /// The longest request without a config or a command.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;

@@ -9,13 +9,13 @@ use super::{
     MAX_ACTIONS_PER_REQUEST, MAX_PROBED_HOSTS, MAX_REQUEST_BYTES, MAX_REQUEST_BYTES_WITH_TEXT,
     Request, RequestKind, TAGGED_LINES_OPTION,
 };
-use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
-use crate::core::former_replica::MoveNews;
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::PROTOCOL;
+use crate::core::stored::absence::SurvivorView;
+use crate::core::stored::former_replica::MoveNews;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use std::str::FromStr;
 
 /// Parses `SSH_ORIGINAL_COMMAND`.

@@ -4,11 +4,11 @@ use super::details::inquiry_words;
 use super::encoding::hex;
 use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
-use crate::core::absence::SurvivorView;
 use crate::core::action::Action;
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::PROTOCOL;
+use crate::core::stored::absence::SurvivorView;
+use crate::core::words::names::{DomuName, ResourceName, join};
 use std::fmt;
 
 impl fmt::Display for Request {

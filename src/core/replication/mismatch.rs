@@ -14,14 +14,14 @@
 //! [`find_mismatches`] compares each pair of [`HostReplica`]s. A [`ReplicaMismatch`] then tells how
 //! serious the disagreement is, and what to advise.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::replication::verify;
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// A resource as one host shows it.

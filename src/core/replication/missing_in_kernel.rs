@@ -1,10 +1,10 @@
 //! Says what the kernel lacks of a resource in drbd.conf, and whether `drbdadm adjust` is safe.
 
 use super::connect;
-use crate::core::advice::Advice;
 use crate::core::drbd::{ConfiguredPeer, Replica, ResourceConfig};
-use crate::core::message::Message;
-use crate::core::names::join;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::join;
 use crate::msg;
 
 impl ResourceConfig {

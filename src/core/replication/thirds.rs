@@ -15,12 +15,12 @@
 //! both disconnect from it while the guest still runs. As long as they are StandAlone, gamma has
 //! not been connected since, and cannot have started web.
 
-use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
-use crate::core::names::{HostName, ResourceName};
+use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::own_resources_of;
+use crate::core::words::names::{HostName, ResourceName};
 
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads

@@ -3,13 +3,13 @@
 //! `drbdadm verify` marks the blocks that differ between two disks as out of sync, but copies
 //! nothing, and both disks stay UpToDate. The repair copies these blocks from the sound disk.
 
-use crate::core::advice::Advice;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::core::replication::connect::{self, ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Reports the blocks that differ between the disk of the snapshot's host and that of `peer`, with

@@ -21,13 +21,13 @@ mod through_home;
 pub(crate) use passing::{CommandPlace, GuestVerb, LocalTraces};
 pub(crate) use through_home::WayThroughHome;
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::placement::Keeper;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, has_host};
 use crate::msg;
 
 /// A command about domUs that a person has typed.

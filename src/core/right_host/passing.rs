@@ -5,10 +5,10 @@
 
 use super::{CommandIntent, right_host_for};
 
-use crate::core::contact::{Ability, Release};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::names::HostName;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::host_facts::contact::{Ability, Release};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::HostName;
 
 /// A command about named domUs, which can be typed on any host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

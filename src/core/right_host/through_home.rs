@@ -1,11 +1,11 @@
 //! Advice for a visitor that cannot migrate straight to the wanted host. It has to go home with
 //! `reverse` first, and can migrate on from there.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::DomuOnHost;
-use crate::core::names::{DomuName, HostName, has_host};
-use crate::core::similar::did_you_mean;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::core::words::similar::did_you_mean;
 use crate::msg;
 
 /// The migration of a visitor to its home, and from there to `to`. It is needed if the host that

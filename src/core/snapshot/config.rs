@@ -4,11 +4,11 @@
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::names::{ResourceName, join, unique};
-use crate::core::needs::Needs;
+use crate::core::host_facts::needs::Needs;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of, writable_disks_only_in};
-use crate::core::xen::Toolstack;
+use crate::core::words::names::{ResourceName, join, unique};
+use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 
 /// The config file of a domU on one host.

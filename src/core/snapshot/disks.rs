@@ -1,14 +1,14 @@
 //! The disks of a domU on one host, and the DRBD resources below them.
 
-use crate::core::advice::Advice;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Options, Peer, Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, unique};
-use crate::core::similar::did_you_mean;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{self, DiskSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::words::similar::did_you_mean;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

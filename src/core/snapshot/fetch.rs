@@ -1,9 +1,9 @@
 //! Which hosts may *fetch* a domU from this one: ask this host to migrate it to them, as `reverse`
 //! does.
 
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::HostName;
 
 impl DomuSnapshot {
     /// Whether `host` may fetch the domU from here.

@@ -7,12 +7,12 @@
 //! is something else: xl's word for its path.
 
 use super::known_to_differ_in_cpu;
-use crate::core::contact::Ability;
-use crate::core::cpu::{Cpuid, HostCpuid};
-use crate::core::names::DomuName;
+use crate::core::host_facts::contact::Ability;
+use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskAtPath, DiskSnapshot};
-use crate::core::xen::Toolstack;
+use crate::core::words::names::DomuName;
+use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
 //! What two snapshots show of a domU's network.
 
 use super::DomuSnapshot;
-use crate::core::advice::{Advice, Note};
-use crate::core::network::{Bridges, LostUplink, Uplink, lost_uplinks, uplink_of};
+use crate::core::host_facts::network::{Bridges, LostUplink, Uplink, lost_uplinks, uplink_of};
+use crate::core::words::advice::{Advice, Note};
 use crate::msg;
 
 impl DomuSnapshot {

@@ -1,5 +1,5 @@
 //! What a host offers to a domU. The checks before a migration compare it with the domU's
-//! [`Needs`](crate::core::needs::Needs).
+//! [`Needs`](crate::core::host_facts::needs::Needs).
 //!
 //! Every snapshot has the part that can be read without running another program. The rest costs
 //! more, so a host is asked for it only if it matters: the question is an
@@ -8,7 +8,7 @@
 //! Older versions send none of this, and what is not known never refuses a migration.
 
 use super::{Details, DomainNameKind, DomuSnapshot};
-use crate::core::network::Bridges;
+use crate::core::host_facts::network::Bridges;
 use serde::{Deserialize, Serialize};
 
 /// What a host offers to a domU that comes to it.

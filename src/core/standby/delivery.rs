@@ -4,12 +4,12 @@
 //! the list has changed since. A standby that takes the list answers with a *receipt*, which lists
 //! only what is wrong: for example, that it has newer configs than this host, as after a restore.
 
-use crate::core::command::OwnCommand;
-use crate::core::domu_list::{DomuList, ListReceipt};
 use crate::core::inventory::HostProblem;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join};
-use crate::core::status_file::Moment;
+use crate::core::stored::domu_list::{DomuList, ListReceipt};
+use crate::core::stored::status_file::Moment;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
 //! The list of domUs that each host sends to its standbys, so that a failover starts what that host
-//! would have started. [`crate::core::domu_list`] says what a list holds.
+//! would have started. [`crate::core::stored::domu_list`] says what a list holds.
 //!
 //! * [`describe`]: how a host derives its own list.
 //! * [`accept`]: what a standby takes from a list.

@@ -6,12 +6,12 @@
 //! checks for changes every minute. Any other list may be too old to show that a domU was not
 //! running.
 
-use crate::core::advice::Note;
 use crate::core::domu_config::rivals::UsedDisks;
-use crate::core::domu_list::other_owners_of;
-use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::stored::domu_list::other_owners_of;
+use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists};
+use crate::core::words::advice::Note;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// What the lists say about a domU that is down.

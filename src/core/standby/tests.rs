@@ -4,12 +4,12 @@ use super::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use super::selection::missing_disks;
-use crate::core::domu_list::{
+use crate::core::placement::{Placement, Whereabouts};
+use crate::core::stored::domu_list::{
     ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry,
 };
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::{Placement, Whereabouts};
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::{DomuName, ResourceName};
 
 fn web() -> DomuName {
     "web".parse().unwrap()

@@ -10,12 +10,12 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or none
 /// of the three proofs of this file holds. `configured` is the resource as drbd.conf defines it.

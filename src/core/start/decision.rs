@@ -5,9 +5,9 @@
 //! is the text that tells the operator why, with any advice. Older versions read the boot state
 //! too, so the `serde` attributes store the evidence as plain text.
 
-use crate::core::advice::Note;
-use crate::core::message::Message;
-use crate::core::stored_note::{as_lines, from_text};
+use crate::core::words::advice::Note;
+use crate::core::words::message::Message;
+use crate::core::words::stored_note::{as_lines, from_text};
 use serde::{Deserialize, Serialize};
 
 /// What to do with a domU, with the evidence for it.

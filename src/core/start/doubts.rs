@@ -1,19 +1,19 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate. The gate refuses a start because of one,
 //! unless the [`StartCause`], which is who or what asks for the start, accepts it.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::domu_list::DomuList;
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::former_replica::FormerReplica;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::notes::AbandonedData;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
+use crate::core::stored::domu_list::DomuList;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// A reason not to trust a disk.

@@ -7,16 +7,16 @@
 //! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
-use crate::core::advice::{self, Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::DesiredState;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
-use crate::core::xen::{Domain, ShutdownReason};
+use crate::core::words::advice::{self, Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::msg;
 
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids

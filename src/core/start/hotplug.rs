@@ -12,19 +12,19 @@
 #[path = "hotplug_tests.rs"]
 mod tests;
 
-use crate::core::advice;
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DiskDeclaration;
 use crate::core::drbd::{Connection, Replica, ResourceConfig, Role};
-use crate::core::lock_holder::LockHolder;
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::DomuName;
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::placement::Placement;
 use crate::core::start::claim::Proof;
 use crate::core::start::{Decision, DiskDoubt, PeerAnswers, StartCause, StartFacts, may_start};
-use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{DiskSnapshot, Promoter};
-use crate::core::xen::ShutdownReason;
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::DomuName;
+use crate::core::words::xen::ShutdownReason;
 use crate::msg;
 use std::slice;
 

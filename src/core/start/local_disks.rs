@@ -1,17 +1,17 @@
 //! The gate's check of writable disks outside DRBD. A standby may have a disk of the same name, but
 //! DRBD has not given it the guest's data, so such a domU normally starts only at its home.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
-use crate::core::migrate_tab;
-use crate::core::names::HostName;
+use crate::core::config::migrate_tab;
 use crate::core::placement::Home;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::ignored_checks;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Why the domU must not start on this host's disks outside DRBD. `None`: it has no such disk, they

@@ -10,11 +10,11 @@
 //! UUIDs. A resync replaces them, so the record holds only for this one failure. It does not
 //! outlast a boot, because the peer may have taken over while this host was down.
 
-use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::names::ResourceName;
 use crate::core::start::{StartFacts, absent};
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// A resource whose guest has run on here after the peer's disk had failed.

@@ -4,14 +4,14 @@
 //! was down, the domU may have been failed over, and since then stopped, removed or given other
 //! disks. DRBD shows none of that, so the answers of the other hosts are checked.
 
-use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
-use crate::core::names::join;
 use crate::core::placement::{AtBoot, Home, HostRecords};
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
-use crate::core::status_file::MigrationState;
 use crate::core::storage::{all_resources_of, own_resources_of};
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
+use crate::core::words::names::join;
 use crate::msg;
 
 /// The decision not to start a visitor, or not yet. `None` if its home confirms the visit, or if

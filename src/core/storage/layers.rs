@@ -7,7 +7,7 @@
 
 use super::{DiskExtent, DiskStack, ExclusiveReason};
 use crate::core::drbd::ResourceConfig;
-use crate::core::names::{ResourceName, join, unique};
+use crate::core::words::names::{ResourceName, join, unique};
 
 /// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];

@@ -28,7 +28,7 @@ pub use mapping::MappingFault;
 pub(crate) use mapping::{LogicalVolume, VolumeArea};
 pub(crate) use wording::own_resource_advice;
 
-use crate::core::names::ResourceName;
+use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// How a disk is related to DRBD.

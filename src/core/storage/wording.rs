@@ -1,10 +1,10 @@
 //! The messages and the advice about a disk that a host cannot use as it is.
 
 use super::{DiskKind, ExclusiveReason, mapping};
-use crate::core::advice::Advice;
-use crate::core::message::Message;
-use crate::core::names::{HostName, join};
 use crate::core::storage::DiskSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join};
 use crate::msg;
 
 impl DiskSnapshot {

@@ -1,13 +1,13 @@
 //! The options for the memory stream of a live migration, which travels over the *wire* between the
 //! two hosts: `--compress` ([`Compression`]) and `--bwlimit` ([`Rate`]).
 
-use crate::core::message::Message;
+use crate::core::words::message::Message;
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// What a person has chosen, on the command line or in the [`settings`](crate::core::settings).
+/// What a person has chosen, on the command line or in the [`settings`](crate::core::config::settings).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WireOptions {
     pub compress: Option<Compression>,

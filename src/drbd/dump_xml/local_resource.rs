@@ -11,7 +11,7 @@ use crate::core::drbd::{
     ConfiguredPeer, ConfiguredVolume, Fencing, Options, Protocol, ResourceConfig,
 };
 use crate::core::inventory::AfterSplitBrain;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::show::{strength, weakest};
 use roxmltree::Node;
 use std::net::IpAddr;

@@ -18,14 +18,14 @@ use parts::PartRunner;
 
 use super::whole_host::{self, ask, declaration, select, start};
 use super::{overlooked, report};
-use crate::core::exit::Failure;
-use crate::core::failover_result::DomuOutcome;
-use crate::core::failover_result::FailoverResult;
+use crate::core::stored::failover_result::DomuOutcome;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::exit::Failure;
 
-use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, Fleet, PlanLimits, RoomPlan};
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, has_host, join};
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::{DomuName, HostName, has_host, join};
 use crate::failover::job::Job;
 use crate::failover::whole_host::select::OrphanSelection;
 use crate::fleet;

@@ -2,12 +2,12 @@
 
 use super::Starts;
 use super::parts::PartRunner;
-use crate::core::advice::{Advice, Note};
 use crate::core::failover::Declaration;
-use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Domu, RoomPlan};
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Work};
 use crate::failover::report::commands::failover_all_command;
 use crate::failover::report::{report_not_tried, report_problem};

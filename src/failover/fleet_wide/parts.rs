@@ -5,16 +5,16 @@
 //! for another host passes its command on, and so do its signals.
 
 use super::output;
-use crate::core::advice::Advice;
-use crate::core::advice::Note;
-use crate::core::contact::Ability;
-use crate::core::exit::Failure;
-use crate::core::exit::{CommandResult, Exit};
-use crate::core::failover_result::DomuOutcome;
-use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, RoomPlan};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::host_facts::contact::Ability;
+use crate::core::stored::failover_result::DomuOutcome;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::advice::Advice;
+use crate::core::words::advice::Note;
+use crate::core::words::exit::Failure;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Part, Reader, Work};
 use crate::failover::overlooked;

@@ -1,11 +1,11 @@
 //! What the failover of one domU asks and tells the operator.
 
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, local_disks};
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::by_lists;
 use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;

@@ -4,10 +4,10 @@
 use crate::core::failover::{Declaration, FailoverPlan};
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::DiskSnapshot;
+use crate::core::words::names::{DomuName, HostName};
 use crate::failover::abandoned;
 use crate::failover::declare::save_declaration;
 use crate::failover::facts::CheckedFailover;

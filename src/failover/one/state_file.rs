@@ -8,14 +8,14 @@
 
 use super::output::recover_reminder;
 use crate::core::action::{Action, Step};
-use crate::core::command::OwnCommand;
-use crate::core::exit::CommandResult;
 use crate::core::fleet::{DomuOnHost, Fleet};
-use crate::core::message::Message;
 use crate::core::migration::cleanup;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::failover::facts::CheckedFailover;
 use crate::failover::start::update_state_entry;
 use crate::migration::session::Session;

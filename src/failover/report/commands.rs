@@ -1,11 +1,11 @@
 //! Spells the failover commands that the report advises. They keep the options that the operator
 //! has typed, so that they can be pasted.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::{Fleet, Orphan};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::failover::job::{Job, Voucher, Work};
 use crate::msg;
 use crate::system::quoted;

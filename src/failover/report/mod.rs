@@ -17,18 +17,18 @@ pub(super) use not_started::{
 
 use super::whole_host::{OrphanSelection, orphans_ready_on};
 use super::{overlooked, stalls};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::failover::{
     Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
-use crate::core::failover_result::{FailoverResult, why_excepted};
 use crate::core::fleet::{Fleet, Orphan, Orphans};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
+use crate::core::stored::failover_result::{FailoverResult, why_excepted};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;

@@ -4,11 +4,11 @@
 //! it is up ([`Fleet::may_be_dead`]).
 
 use crate::core::cluster::status::NodeState;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::names::{HostName, add_host, has_host};
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::{HostName, add_host, has_host};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};

@@ -4,12 +4,12 @@
 //! ([`declare_after_starts`]). Otherwise it gets a question of its own ([`declare_if_confirmed`]).
 
 use super::ask::{ask_fleet_with_host_state, may_still_be_dead};
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::failover::Declaration;
-use crate::core::failover_result::FailoverResult;
 use crate::core::fleet::{Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::failover::declare::save_declaration;
 use crate::failover::job::Job;
 use crate::failover::report;

@@ -18,8 +18,8 @@ pub(super) use ask::ask_fleet_about_dead_hosts;
 pub(super) use declaration::declare_dead_for_running_domu;
 pub(super) use select::{OrphanSelection, orphans_ready_on};
 
-use crate::core::exit::CommandResult;
-use crate::core::failover_result::FailoverResult;
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::exit::CommandResult;
 use crate::failover::job::Job;
 use crate::failover::{overlooked, report};
 use crate::host::context::Context;

@@ -1,10 +1,10 @@
 //! Finds the *orphans* in the answers of the fleet: the domUs that the dead hosts leave down.
 //! Nothing is changed here.
 
-use crate::core::exit::CommandResult;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName};
 use crate::failover::job::Job;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;

@@ -5,10 +5,10 @@
 
 use crate::autostart::pause::StartPause;
 use crate::core::drbd::Replica;
-use crate::core::exit::Exit;
-use crate::core::exit::failed;
-use crate::core::failover_result::FailoverResult;
-use crate::core::names::{DomuName, HostName};
+use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::exit::Exit;
+use crate::core::words::exit::failed;
+use crate::core::words::names::{DomuName, HostName};
 use crate::failover::job::{Job, Work};
 use crate::failover::queue;
 use crate::failover::silence::SharedProbes;

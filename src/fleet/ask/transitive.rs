@@ -2,11 +2,11 @@
 //! that fails becomes a [`NoAnswer`], which tells whether the host may be dead.
 
 use super::{FleetRequest, WithoutKey};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
-use crate::core::names::{HostName, add_host};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, add_host};
 use crate::host::peers::Peers;
 use crate::msg;
 use crate::peer::other_addresses::OtherAddressProbes;

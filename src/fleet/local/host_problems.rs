@@ -1,11 +1,11 @@
 //! Collects the problems of this host that belong to no listed domU.
 
 use super::LocalStatus;
-use crate::core::command::OwnCommand;
+use crate::core::config::migrate_tab;
 use crate::core::inventory::HostProblem;
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, join};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, join};
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::{health, login_sessions};

@@ -8,10 +8,10 @@
 //! still be left behind: the transport may be killed, or the guest may reboot and take the cap
 //! along to its new domain. [`lift_leftover_cap`] then cleans up by the cap file.
 
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::pause::cap::{CapRecord, Slowdown};
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
+use crate::core::words::xen::{Domain, Toolstack};
 use crate::host::store::caps;
 use crate::msg;
 use crate::system::System;

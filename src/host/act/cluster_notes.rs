@@ -5,9 +5,9 @@
 //! [attributes]: crate::core::cluster::attributes
 
 use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::host::observe::cluster_status::run_tool;
 use crate::system::System;
 

@@ -8,8 +8,8 @@
 //!
 //! So these processes are moved to a scope of their own, which systemd stops after the evacuation.
 
-use crate::core::names::{DomuName, join};
-use crate::core::xen::Domain;
+use crate::core::words::names::{DomuName, join};
+use crate::core::words::xen::Domain;
 use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
 use crate::system::{Call, System};
 use crate::xen;

@@ -5,8 +5,8 @@
 
 use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::fencing::{DataState, data_state};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::msg;

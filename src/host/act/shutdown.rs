@@ -1,9 +1,9 @@
 //! Shuts a domU down cleanly on this host, and leaves its disks Secondary.
 
 use crate::core::drbd::Role;
-use crate::core::message::Message;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::xen::ShutdownReason;
+use crate::core::words::message::Message;
+use crate::core::words::xen::ShutdownReason;
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::outlived_disks;

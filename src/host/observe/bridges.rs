@@ -1,7 +1,7 @@
 //! Reads the Linux bridges of this host from sysfs, down to the network cards below them. They go
 //! into snapshots and the inventory, to tell whether a domU would have a network here.
 
-use crate::core::network::{Bridge, Bridges, Interface};
+use crate::core::host_facts::network::{Bridge, Bridges, Interface};
 use crate::system::System;
 use std::path::Path;
 

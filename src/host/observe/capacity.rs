@@ -4,16 +4,16 @@
 //! With that, other code can tell whether this host could take over the domUs of a host that dies.
 //! An **obstacle** is a reason why a domU could not start here, however much memory is free.
 
+use crate::core::config::settings::SettingsFile;
 use crate::core::domu_config::DrbdUse;
 use crate::core::domu_config::settings::Settings;
+use crate::core::host_facts::needs::Needs;
 use crate::core::inventory::Inventory;
 use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
-use crate::core::needs::Needs;
-use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;

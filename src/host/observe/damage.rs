@@ -2,7 +2,7 @@
 //! to the operator. `store::audit` finds them.
 
 use crate::core::inventory::damage::DamagedFile;
-use crate::core::names::DomuName;
+use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::audit;
 use crate::system::System;

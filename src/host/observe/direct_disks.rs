@@ -8,9 +8,9 @@
 
 use crate::core::domu_config::DrbdUse;
 use crate::core::drbd::ResourceConfig;
-use crate::core::names::ResourceName;
 use crate::core::storage::{DiskExtent, DiskStack, ExclusiveReason};
-use crate::core::xen::DomainDisk;
+use crate::core::words::names::ResourceName;
+use crate::core::words::xen::DomainDisk;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;

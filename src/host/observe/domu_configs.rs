@@ -3,10 +3,10 @@
 //! `xl` parses a config in a dry run of `xl create`. That takes a process for each file, so
 //! [`ConfigReader`] runs them in parallel and caches the results.
 
+use crate::core::config::plain_text;
 use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
-use crate::core::plain_text;
 use crate::core::protocol::hex;
-use crate::core::xen::Toolstack;
+use crate::core::words::xen::Toolstack;
 use crate::host::store::parsed_configs::ParsedConfigs;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::xm_config;

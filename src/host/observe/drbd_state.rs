@@ -2,8 +2,8 @@
 //! in [`DrbdState::read_errors`], so that the rest of the host can still be inspected.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
-use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;

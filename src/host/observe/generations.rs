@@ -6,9 +6,9 @@
 //!   replica that has this generation again lacks all that was written since.
 
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::names::unique;
-use crate::core::notes::AbandonedData;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::names::unique;
 use crate::drbd::{DrbdError, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;

@@ -1,10 +1,10 @@
 //! Finds out whether anything shuts the domUs down when this host shuts down, so that `check` can
 //! warn if nothing does. Normally that is the job of xendomains.
 
+use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::{
     NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING, StopSettings,
 };
-use crate::core::settings::shell_value;
 use crate::host::observe::conflicts::starts_at_boot;
 use crate::host::observe::xendomains::SETTINGS_FILES;
 use crate::system::System;

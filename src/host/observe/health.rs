@@ -1,11 +1,11 @@
 //! Gathers the [`Health`] of this host: what `check` needs to know beyond the usual inventory, such
 //! as DRBD's module parameters and the services that start at boot.
 
+use crate::core::host_facts::network::Bridges;
 use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
-use crate::core::names::{HostName, ResourceName, unique};
-use crate::core::network::Bridges;
-use crate::core::xen::Toolstack;
+use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;

@@ -9,17 +9,17 @@
 //! A saved takeover can be out of date, because another host may have started the domU since. So
 //! this module also asks DRBD whether the domU has moved elsewhere.
 
-use crate::core::check::Check;
-use crate::core::domu_list::{DomuList, ListedDomu, ReceivedLists, listed_homes};
+use crate::core::config::migrate_options;
 use crate::core::drbd::Role;
 use crate::core::inventory::domu_of;
-use crate::core::migrate_options;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
-use crate::core::notes::Takeover;
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::standby::describe::InOtherLists;
-use crate::core::status_file::StateEntry;
 use crate::core::storage::{all_resources_of, own_resources_of};
+use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists, listed_homes};
+use crate::core::stored::notes::Takeover;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::check::Check;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_notes, migrate_tab, status_file};

@@ -2,13 +2,13 @@
 
 use super::cluster_status;
 use crate::core::cluster::readiness::Readiness;
+use crate::core::config::settings::SettingsFile;
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::key_lines::has_only_narrow_key;
-use crate::core::names::HostName;
 use crate::core::power::PowerTable;
-use crate::core::settings::SettingsFile;
-use crate::core::status_file::Moment;
-use crate::core::stored_note::StoredNote;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredNote;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{failed_fences, power_tab, settings};
 use crate::system::System;

@@ -6,14 +6,14 @@
 //! of* the resources in its `stack`, or is outside DRBD. For a disk that is missing, such as a
 //! volume that is not active, `may_be_on` has the resources on which it could appear.
 
-use crate::core::advice::Advice;
 use crate::core::drbd::{ResourceConfig, Role};
 use crate::core::inventory::{ConfigSummary, domu_of};
-use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskKind, DiskSnapshot, DiskStack};
-use crate::core::xen::Domain;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, ResourceName, unique};
+use crate::core::words::xen::Domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::system::System;

@@ -5,12 +5,12 @@
 //! on DRBD belongs in `/etc/xen/drbd-auto` instead. Below, `auto` is a domU's config in the first
 //! folder, and `boot` its config in the second.
 
+use crate::core::config::settings::shell_value;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::xendomains::{
     AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
 };
-use crate::core::settings::shell_value;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};

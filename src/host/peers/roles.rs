@@ -1,9 +1,9 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
-use crate::core::last_primary::{self, SeenRoles, StopSerials};
-use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
+use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::{domu_lists, domu_notes, last_primaries, last_writers};
 use crate::system::System;

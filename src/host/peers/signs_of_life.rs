@@ -4,8 +4,8 @@
 //! through [`inspect_host`], with which commands begin, and through [`declarations_in_force`].
 
 use super::{PeerState, roles};
-use crate::core::dead_host::DeadHost;
-use crate::core::names::HostName;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
 use crate::host::store::{dead_hosts, last_probes};

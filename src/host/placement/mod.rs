@@ -13,17 +13,17 @@ pub(crate) mod replica_move;
 pub(crate) use catch_up::relocate_takeovers;
 
 use crate::core::action::Action;
-use crate::core::exit::{Failure, failed};
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::{
     HostWrite, OperatorCommand, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes::StopMark;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{Moment, StateEntry};
+use crate::core::stored::notes::StopMark;
+use crate::core::stored::status_file::{Moment, StateEntry};
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::store::{domu_notes, history, status_file};
 use crate::msg;

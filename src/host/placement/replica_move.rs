@@ -2,13 +2,13 @@
 
 use super::save_here;
 use crate::core::autostart::boot_state::BootState;
-use crate::core::domu_list::ListedEntry;
 use crate::core::inventory::domu_of;
 use crate::core::lifecycle::events::replica_move::{DomuRecords, MoveWrite, RecordedConfig};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::AtBoot;
 use crate::core::protocol::{decode_hex, hex};
+use crate::core::stored::domu_list::ListedEntry;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::services::{delete, folder_of, make_folder, read, run, write};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{

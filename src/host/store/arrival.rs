@@ -6,8 +6,8 @@
 //! is receiving the domU.
 
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
-use crate::core::lock_holder::LockHolderState;
-use crate::core::names::DomuName;
+use crate::core::host_facts::lock_holder::LockHolderState;
+use crate::core::words::names::DomuName;
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::system::System;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 //! `audit`, which checks the file with a [`FileAudit`] and must be called in [`damaged_files`].
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
+use crate::core::words::message::Message;
 use crate::host::store::{
     autostart_files, caps, cluster_maintenance, dead_hosts, disk_jobs, domu_lists, domu_notes,
     former_replicas, history, maintenance, rewritten_uuids, shutdown_list, status_file,

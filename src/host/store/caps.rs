@@ -3,8 +3,8 @@
 //! because a reboot of the host ends the domain and its cap too.
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::names::DomuName;
 use crate::core::pause::cap::CapRecord;
+use crate::core::words::names::DomuName;
 use crate::host::store::audit::FileAudit;
 use crate::system::System;
 use crate::xen::scheduler;

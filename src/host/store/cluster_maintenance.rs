@@ -2,8 +2,8 @@
 
 use crate::core::cluster::maintenance::ClusterMaintenance;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
 use crate::host::store::audit::FileAudit;
 use crate::msg;
 use crate::system::System;

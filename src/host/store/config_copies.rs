@@ -9,10 +9,10 @@
 //! Who has sent the copy or the offer, and when, is recorded in the domU's notes.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::notes::ReceivedConfig;
-use crate::core::status_file::Moment;
+use crate::core::stored::notes::ReceivedConfig;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::store::domu_notes;

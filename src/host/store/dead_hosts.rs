@@ -2,10 +2,10 @@
 //! failover. A start on the disks that a declaration covers does not wait for such a host, until it
 //! shows a sign of life.
 
-use crate::core::dead_host::DeadHost;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::names::{HostName, unique};
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, unique};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

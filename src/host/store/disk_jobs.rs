@@ -5,7 +5,7 @@ use super::audit::FileAudit;
 use super::cache;
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
+use crate::core::words::message::Message;
 use crate::msg;
 use crate::system::System;
 use serde::Serialize;

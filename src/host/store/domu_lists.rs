@@ -6,13 +6,13 @@
 //! A file that cannot be read counts as missing. The next sync writes it again, and until then a
 //! failover has to guess which domUs to start.
 
-use crate::core::domu_list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::inventory::HostProblem;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
-use crate::core::status_file::Moment;
+use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

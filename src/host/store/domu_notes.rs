@@ -9,9 +9,11 @@
 //! fails, and other changes are dropped without an error; see [`update`].
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::notes::{AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover};
+use crate::core::stored::notes::{
+    AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover,
+};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

@@ -2,10 +2,10 @@
 //! because the agents for two hosts can run at once.
 
 use crate::core::cluster::failed_fence::FailedFence;
-use crate::core::message::Message;
-use crate::core::names::HostName;
-use crate::core::status_file::Moment;
-use crate::core::stored_note::StoredMessage;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredMessage;
 use crate::system::System;
 use std::path::PathBuf;
 

@@ -5,8 +5,8 @@
 //! has joined the cluster.
 
 use crate::core::cluster::unattended::FenceRecord;
-use crate::core::message::Message;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;

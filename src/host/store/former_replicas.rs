@@ -3,9 +3,9 @@
 
 use super::audit::FileAudit;
 use super::brief_lock::brief_lock;
-use crate::core::former_replica::FormerReplica;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::words::message::Message;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;

@@ -4,13 +4,13 @@
 //! bitmap, so the next resync may miss blocks. Nobody tells us of an attach, so the file has what
 //! one would change: the id of the boot, and drbd-utils' note of the volume's size.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::former_replica::FormerReplica;
 use crate::core::inventory::{HostProblem, UnfinishedDisk};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::snapshot::verify_is_owed;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::host::store::disk_jobs;
 use crate::msg;
 use crate::system::System;

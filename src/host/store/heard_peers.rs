@@ -1,7 +1,7 @@
 //! The peer that DRBD's handler has heard from during a promotion. The kernel runs the handler, so
 //! only a file can tell the process that promotes.
 
-use crate::core::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::system::System;
 use std::io;
 use std::path::PathBuf;

@@ -3,14 +3,14 @@
 //! take, so an error in writing it is only logged.
 
 use crate::core::batch::deadline::MigrationSpeeds;
-use crate::core::exit::{CommandResult, Exit};
-use crate::core::history::{self, HistoryRecord, MemoryCopy, Operation};
+use crate::core::config::settings::SettingsFile;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::names::{DomuName, HostName};
 use crate::core::pause::millis;
-use crate::core::settings::SettingsFile;
-use crate::core::status_file::Moment;
+use crate::core::stored::history::{self, HistoryRecord, MemoryCopy, Operation};
+use crate::core::stored::status_file::Moment;
 use crate::core::wire::options::WireOptions;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;

@@ -1,9 +1,9 @@
 //! The progress of a running migration, and the duration of the last one, for `status` and the
 //! metrics. No decision depends on these files.
 
-use crate::core::names::{DomuName, HostName};
 use crate::core::pause::millis;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::{DomuName, HostName};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

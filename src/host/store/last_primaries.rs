@@ -2,7 +2,7 @@
 //!
 //! It is a cache: if the file is lost or damaged, the next look at DRBD fills it again.
 
-use crate::core::last_primary::LastPrimaries;
+use crate::core::stored::last_primary::LastPrimaries;
 use crate::host::store::cache;
 use crate::system::System;
 

@@ -8,8 +8,8 @@
 //! recent probe here makes its own.
 
 use crate::core::failover::LastProbe;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::cache;
 use crate::msg;

@@ -3,7 +3,7 @@
 //!
 //! It is a cache: without it, no replica is preferred.
 
-use crate::core::last_primary::LastWriters;
+use crate::core::stored::last_primary::LastWriters;
 use crate::host::store::cache;
 use crate::system::System;
 

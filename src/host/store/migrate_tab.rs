@@ -1,9 +1,9 @@
 //! Reads the table of this host, `/etc/xen/migrate-tab.txt`.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::migrate_tab::{self, MAX_ENTRIES, Table};
-use crate::core::names::HostName;
-use crate::core::plain_text;
+use crate::core::config::migrate_tab::{self, MAX_ENTRIES, Table};
+use crate::core::config::plain_text;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
 use crate::system::System;

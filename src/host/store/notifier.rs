@@ -6,8 +6,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::core::inventory::notifier::Notifier;
-use crate::core::message::Message;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
 use crate::msg;
 use crate::system::System;
 

@@ -1,9 +1,9 @@
 //! Reads power-tab.txt, which only root may be able to read.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::message::Message;
-use crate::core::plain_text::normalized_text;
+use crate::core::config::plain_text::normalized_text;
 use crate::core::power::{POWER_TAB, PowerTable, table};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
 use crate::msg;
 use crate::system::System;
 use std::io::{self, ErrorKind};

@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use crate::core::names::HostName;
-use crate::core::remembered_fleet::RememberedFleet;
+use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::words::names::HostName;
 use crate::host::store::cache;
 use crate::system::System;
 

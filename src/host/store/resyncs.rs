@@ -3,8 +3,8 @@
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs};
-use crate::core::names::ResourceName;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::ResourceName;
 use crate::host::store::cache;
 use crate::system::System;
 use std::collections::BTreeMap;

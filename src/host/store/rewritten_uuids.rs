@@ -2,12 +2,12 @@
 //!
 //! The bitmap UUID that DRBD keeps for a dead peer proves that the peer has stayed away. A resync
 //! between the surviving hosts can replace that UUID. The note says which earlier UUID the new one
-//! stands for, so that the proof still holds. See [`crate::core::absence`].
+//! stands for, so that the proof still holds. See [`crate::core::stored::absence`].
 
-use crate::core::absence::RewrittenUuids;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
+use crate::core::stored::absence::RewrittenUuids;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

@@ -1,12 +1,12 @@
 //! Reads the operator's settings from the files in `/etc/default`. The parser returns a *fault* for
 //! each wrong setting. Most commands print that as a warning, and `check` reports it as a finding.
 
-use crate::core::file_error;
+use crate::core::config::file_error;
+use crate::core::config::plain_text;
+use crate::core::config::settings::{HostSettings, SettingsFile};
 use crate::core::health::Finding;
 use crate::core::health::settings::wrong_setting;
-use crate::core::message::Message;
-use crate::core::plain_text;
-use crate::core::settings::{HostSettings, SettingsFile};
+use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;

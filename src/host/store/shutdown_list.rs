@@ -23,11 +23,11 @@
 //!
 //! The file's first line is a comment. Its `--return` is an alias of `--evacuated`.
 
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;

@@ -4,15 +4,15 @@
 //! A file with the name of another host is *foreign*: it was copied from there, for example with
 //! the rest of `/etc/xen`, or this host was renamed.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
+use crate::core::config::migrate_tab::MAX_ENTRIES;
+use crate::core::config::{file_error, plain_text};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::message::Message;
-use crate::core::migrate_tab::MAX_ENTRIES;
-use crate::core::names::{DomuName, HostName};
-use crate::core::rename::HostRename;
-use crate::core::status_file::{self, DUPLICATE_PATH, PATH, StateFile};
-use crate::core::{file_error, plain_text};
+use crate::core::stored::rename::HostRename;
+use crate::core::stored::status_file::{self, DUPLICATE_PATH, PATH, StateFile};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::InspectError;
 use crate::host::store::audit::{FileAudit, at_line};

@@ -1,10 +1,10 @@
 //! Stores the last answer of each way of power-tab.txt. A way whose lines have changed has none.
 
 use crate::core::cluster::switch_check::WayCheck;
-use crate::core::message::Message;
 use crate::core::power::agent::Order;
 use crate::core::power::{PowerTable, Way};
 use crate::core::protocol::hex;
+use crate::core::words::message::Message;
 use crate::host::store::cache;
 use crate::msg;
 use crate::system::System;

@@ -12,14 +12,14 @@
 mod new_disk;
 mod reason;
 
-use crate::core::advice;
-use crate::core::command::OwnCommand;
-use crate::core::dead_host::DiskDeclaration;
 use crate::core::inventory::HostProblem;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{AttachDecision, is_connecting};
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::words::advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, unique};
 use crate::host::context::Context;
 use crate::host::local_disks;
 use crate::host::observe::{hostname, login_sessions};

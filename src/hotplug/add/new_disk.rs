@@ -1,15 +1,15 @@
 //! Collects the facts about a disk that is to be attached, for the decision in `core`.
 
-use crate::core::advice::{self, Advice};
-use crate::core::dead_host::DiskDeclaration;
 use crate::core::domu_config::disks::parse_script_target;
 use crate::core::inventory::domu_of;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::start::DiskDoubt;
 use crate::core::start::hotplug::{
     AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
 };
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::words::advice::{self, Advice};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::disk_doubts;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;

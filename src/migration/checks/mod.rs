@@ -16,12 +16,12 @@ mod warnings;
 
 pub(crate) use refusals::{describe_refusals, exit_of_refusal, refusal};
 
-use crate::core::check::{Check, passed_checks};
-use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
-use crate::core::names::{join, unique};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
+use crate::core::words::check::{Check, passed_checks};
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::migration::{events, replicas, session};

@@ -2,17 +2,17 @@
 //! go to any of their hosts. The text ends with hints at `--ignore` and `--cold`, where those would
 //! help.
 
-use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::exit::{Exit, Failure};
-use crate::core::message::Message;
+use crate::core::host_facts::contact::Ability;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer};
-use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;

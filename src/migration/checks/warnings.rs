@@ -1,10 +1,10 @@
 //! The warnings about a migration that has passed its checks.
 
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::migration::{Migration, Transfer, precheck};
-use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, network};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::peers::signs_of_life::inspect_host;

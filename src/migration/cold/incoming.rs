@@ -11,18 +11,18 @@ use super::{
     runs_without_migration, shutdown_timeout, stayed_message,
 };
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::Domu;
-use crate::core::history::Operation;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::message::Message;
 use crate::core::migration::Migration;
-use crate::core::names::DomuName;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::history::Operation;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::placement;
 use crate::host::store::history::HistoryRecorder;

@@ -4,13 +4,13 @@
 //! so cannot change anything here.
 
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
-use crate::core::contact::SendMethod;
-use crate::core::exit::{CommandResult, failed};
+use crate::core::host_facts::contact::SendMethod;
 use crate::core::migration::plan;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::names::{DomuName, HostName};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;

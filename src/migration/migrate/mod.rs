@@ -11,22 +11,22 @@ mod no_route;
 pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::Advice;
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::batch::{
     BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,
 };
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::file_error::Fault;
+use crate::core::config::file_error::Fault;
+use crate::core::config::migrate_options::{BadOption, CheckedOptions};
+use crate::core::config::migrate_tab::{self, Table};
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
-use crate::core::migrate_options::{BadOption, CheckedOptions};
-use crate::core::migrate_tab::{self, Table};
 use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};

@@ -1,14 +1,14 @@
 //! Tells the operator why `migrate` has no host to send a domU to, and how to get it an entry in
 //! the table if that is what it lacks.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
+use crate::core::config::migrate_tab;
 use crate::core::fleet::running_twice_warning;
-use crate::core::migrate_tab;
-use crate::core::names::DomuName;
-use crate::core::status_file::MigrationState;
 use crate::core::storage::own_resource_advice;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::names::DomuName;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};

@@ -2,11 +2,11 @@
 
 use super::receiver::Receiver;
 use crate::core::action::ReceiveChecks;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::protocol::IncomingDomu;
 use crate::core::start::DiskDoubt;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};

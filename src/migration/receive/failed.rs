@@ -2,11 +2,11 @@
 
 use super::log;
 use crate::core::action::Action;
-use crate::core::message::{Message, ToMessage};
 use crate::core::migration::authorize::permit;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};

@@ -21,10 +21,10 @@ mod receiver;
 
 pub use failed::FailedReceive;
 
-use crate::core::exit::Exit;
-use crate::core::message::Message;
-use crate::core::names::HostName;
 use crate::core::protocol::{IncomingDomu, REFUSAL_PREFIX};
+use crate::core::words::exit::Exit;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::system::{Call, ExitStatus, Flow, Input, System, To};

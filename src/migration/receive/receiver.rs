@@ -7,12 +7,12 @@
 
 use super::{FailedReceive, log};
 use crate::core::action::ReceiveChecks;
-use crate::core::message::Message;
 use crate::core::migration::receive_checks;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::protocol::{IncomingDomu, REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::replication::shared::check_handover;
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;

@@ -5,13 +5,13 @@
 //! now, in which case `recover` refuses.
 
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
 use crate::core::drbd::Role;
-use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{EntryCorrection, Problem};
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::names::HostName;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::peers::signs_of_life::inspect_host;

@@ -5,12 +5,12 @@
 //! back, its boot has reset DRBD's options to those of drbd.conf, and it recovers its own side.
 
 use super::{RecoveryScope, hosts};
-use crate::core::exit::{CommandResult, failed};
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::cleanup;
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{Moment, StateEntry};
+use crate::core::stored::status_file::{Moment, StateEntry};
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::signs_of_life;

@@ -21,12 +21,12 @@ mod settling;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
-use crate::core::advice::Advice;
-use crate::core::exit::combined_exit;
-use crate::core::exit::failed;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::combined_exit;
+use crate::core::words::exit::failed;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -16,18 +16,18 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
-use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::Domu;
 use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::HostRecords;
 use crate::core::replication::thirds;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::migration::session::{Session, SettlementAndError};

@@ -6,12 +6,12 @@
 //! that order until the next handshake, whenever that comes.
 
 use crate::core::action::{Action, Step};
-use crate::core::exit::CommandResult;
-use crate::core::message::Message;
 use crate::core::migration::reconnect::{self, Reconnect};
 use crate::core::migration::split_brain::is_connected;
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::migration::recover::hosts;
 use crate::migration::recover::third_replicas::HANDSHAKE_TIME;
 use crate::migration::session::Session;

@@ -3,14 +3,14 @@
 //!
 //! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
 
-use crate::core::advice::Advice;
-use crate::core::exit::Exit;
 use crate::core::fleet::{Domu, Problem};
-use crate::core::message::{Message, ToMessage};
 use crate::core::migration::split_brain::{self, ResourceProblem};
-use crate::core::names::HostName;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::Exit;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::migration::session::{self, Session};
 use crate::migration::{replicas, reverse};

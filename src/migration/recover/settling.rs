@@ -17,12 +17,12 @@ use super::{
     waits_since_failover_for,
 };
 use crate::core::action::{Action, Step};
-use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, describe_unfinished, split_brain};
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::names::HostName;
 use crate::migration::search;
 use crate::migration::session::{self, Session, SettlementAndError};
 use crate::msg;

@@ -7,11 +7,11 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::exit::CommandResult;
 use crate::core::migration::Migration;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;

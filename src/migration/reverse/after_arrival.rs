@@ -1,12 +1,12 @@
 //! Updates the files on this host and on others, once a `reverse` has brought the domU here.
 
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
 use crate::core::lifecycle::events::PlacementWrite;
-use crate::core::names::HostName;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::placement;

@@ -2,16 +2,16 @@
 //! the order in which `reverse` meets them.
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
-use crate::core::names::HostName;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::names::HostName;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;

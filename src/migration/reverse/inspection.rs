@@ -5,13 +5,13 @@
 //! minimal one of itself, which has no disks. [`inspect_here`] says when it reads the disks too.
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, unique};
+use crate::core::config::migrate_tab;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName, unique};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

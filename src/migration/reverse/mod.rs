@@ -22,14 +22,14 @@ pub(crate) use early_end::{
 
 use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::check::Check;
-use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::history::Operation;
-use crate::core::migrate_options;
+use crate::core::config::migrate_options;
 use crate::core::migration::{Migration, Transfer, precheck};
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
-use crate::core::status_file::Moment;
+use crate::core::stored::history::Operation;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::check::Check;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::{conflicts, details, hostname};

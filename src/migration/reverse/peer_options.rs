@@ -3,14 +3,14 @@
 //! They come from the command line and from the domU's table entry on this host. The options of
 //! that entry were written for migrating the domU away, and serve for its way back too.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::migrate_options;
-use crate::core::names::DomuName;
+use crate::core::config::migrate_options;
+use crate::core::host_facts::contact::Ability;
 use crate::core::pause::MaxPause;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::wire;

@@ -13,14 +13,14 @@
 //! * It has failed. If it was `xl migrate` that failed, its log says more (`has_log`).
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::exit::{CommandResult, Exit};
-use crate::core::history::Operation;
-use crate::core::message::Message;
-use crate::core::migrate_options::CheckedOptions;
+use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, plan};
-use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::history::Operation;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{caps, last_migration, shutdown_list};

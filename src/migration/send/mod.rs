@@ -13,15 +13,15 @@
 mod live;
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::check::Check;
-use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::fleet::Namesake;
 use crate::core::fleet::running_twice_warning;
-use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migration::{Migration, Transfer, precheck};
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
-use crate::core::status_file::{MigrationState, Moment};
+use crate::core::stored::status_file::{MigrationState, Moment};
+use crate::core::words::check::Check;
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::HostStateCache;

@@ -21,13 +21,13 @@ pub(crate) use refusals::{
 };
 pub(crate) use steps::step_line;
 
-use crate::core::advice::Note;
-use crate::core::exit::{Failure, failed};
 use crate::core::fleet::{Domu, Problem};
-use crate::core::message::Message;
 use crate::core::migration::outcome::Settlement;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Note;
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostStateCache};
 use crate::host::store::domu_lock;

@@ -1,15 +1,15 @@
 //! The refusals of a command whose domU is locked, or is in a migration.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::{Exit, Failure};
 use crate::core::failover;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::recover_if_it_does_not_arrive;
-use crate::core::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::names::DomuName;
 use crate::host::store::domu_lock;
 use crate::msg;
 use crate::system::{LockHolder, LockHolderState};

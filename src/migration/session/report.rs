@@ -2,13 +2,13 @@
 //! and what a person has to do.
 
 use super::{Session, SettlementAndError};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::exit::Exit;
-use crate::core::message::Message;
 use crate::core::migration::Migration;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::outcome::{Outcome, Settlement};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::Exit;
+use crate::core::words::message::Message;
 use crate::msg;
 
 impl Session<'_> {

@@ -11,15 +11,15 @@
 
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session, SettlementAndError};
 use crate::core::action::{Action, Side, Step};
-use crate::core::advice::Advice;
-use crate::core::exit::Failure;
-use crate::core::message::Message;
 use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_connected;
 use crate::core::migration::{Migration, Transfer};
-use crate::core::names::{HostName, join, unique};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::Failure;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join, unique};
 use crate::host::peers::roles;
 use crate::migration::placement;
 use crate::msg;

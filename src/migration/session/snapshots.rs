@@ -9,12 +9,12 @@
 //! | without, and quicker | [`Session::inspect_domains`] | [`Session::domains_snapshot_from`] |
 
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
-use crate::core::advice::Advice;
-use crate::core::exit::{Exit, Failure};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::observe::inspect::{
     self, HostState, HostStateCache, InspectError, SnapshotPurpose,
 };

@@ -12,14 +12,14 @@ mod progress_lines;
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, ReceiveChecks, Step};
-use crate::core::message::Message;
-use crate::core::migrate_options::CheckedOptions;
+use crate::core::config::migrate_options::CheckedOptions;
+use crate::core::config::settings::SettingsFile;
 use crate::core::migration::Migration;
 use crate::core::pause::MaxPause;
-use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::WireAbilities;
-use crate::core::xen::Toolstack;
+use crate::core::words::message::Message;
+use crate::core::words::xen::Toolstack;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
 use crate::host::store::{domu_lock, settings};

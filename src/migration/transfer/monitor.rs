@@ -9,16 +9,16 @@
 
 use super::progress_lines::ProgressLines;
 use super::{TransferFailure, timeout_message, why_stopping};
+use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
-use crate::core::event::Event;
-use crate::core::message::Message;
-use crate::core::migrate_options::CheckedOptions;
-use crate::core::names::HostName;
 use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::WireTotals;
-use crate::core::xen::Toolstack;
+use crate::core::words::event::Event;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::migration::early_demotion::EarlyDemotion;

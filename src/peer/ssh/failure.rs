@@ -1,11 +1,11 @@
 //! Recognises from the messages of `ssh` why a login has failed, and has the advice for it.
 
 use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, key_path, rights_of_peer};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::login::key_lines::KeyRights;
-use crate::core::names::HostName;
 use crate::core::protocol::without_source_location;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
 use crate::msg;
 use crate::system::System;
 
@@ -296,7 +296,7 @@ pub(crate) fn no_such_host_advice(peer: &HostName) -> Advice {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::message::ToMessage;
+    use crate::core::words::message::ToMessage;
 
     /// OpenSSH 9.2.
     const PLACE: &str = "packet.c:sshpkt_vfatal():1909 (pid=11692): ";

@@ -15,7 +15,7 @@ pub(crate) use failure::{SshFailure, may_be_overload, no_such_host_advice, witho
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
 use crate::core::login::key_lines::{KeyRights, rights_of};
-use crate::core::names::HostName;
+use crate::core::words::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
 

@@ -5,13 +5,13 @@
 
 use super::{NewConfig, Standby};
 use crate::core::domu_config::DomuConfig;
-use crate::core::domu_list::{ConfigTexts, ListedDomu};
 use crate::core::lifecycle::permission::permit_config;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::protocol;
 use crate::core::storage::all_resources_of;
-use crate::core::xen::Toolstack;
+use crate::core::stored::domu_list::{ConfigTexts, ListedDomu};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::xen::Toolstack;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::msg;
 use std::collections::BTreeMap;

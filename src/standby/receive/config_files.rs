@@ -6,9 +6,9 @@
 
 use super::{NewConfig, Standby};
 use crate::core::domu_config::settings::Settings;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::storage::writable_disks_only_in;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::store::{config_copies, domu_notes};
 use std::path::Path;
 

@@ -13,12 +13,14 @@ mod config_files;
 mod notes;
 
 use crate::core::domu_config::DomuConfig;
-use crate::core::domu_list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, MAX_LIST_BYTES};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::{Home, Keeper};
 use crate::core::standby::accept::{AcceptedList, accept};
-use crate::core::xen::Toolstack;
+use crate::core::stored::domu_list::{
+    ConfigTexts, DomuList, ListReceipt, ListTransfer, MAX_LIST_BYTES,
+};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};

@@ -2,14 +2,14 @@
 //! and a `stop` or `start` may have been missed.
 
 use super::Standby;
-use crate::core::domu_list::ListedDomu;
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::stored::domu_list::ListedDomu;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::placement;
 
 impl Standby<'_> {

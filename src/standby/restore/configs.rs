@@ -2,14 +2,14 @@
 //! that this host still has.
 
 use super::RestorationPlanner;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::domu_list::{ListTransfer, ListedDomu};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::placement::{AtBoot, Home};
 use crate::core::protocol;
 use crate::core::snapshot::ConfigSnapshot;
+use crate::core::stored::domu_list::{ListTransfer, ListedDomu};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

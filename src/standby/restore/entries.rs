@@ -1,12 +1,12 @@
 //! Plans the table entries to restore. They come from a standby's list, or else are guessed.
 
 use super::RestorationPlanner;
-use crate::core::domu_list::{ListedDomu, ListedEntry};
+use crate::core::config::migrate_options;
+use crate::core::config::migrate_tab;
 use crate::core::inventory::Inventory;
-use crate::core::migrate_options;
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName};
-use crate::core::xen::Toolstack;
+use crate::core::stored::domu_list::{ListedDomu, ListedEntry};
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
 
 impl RestorationPlanner<'_> {
     /// Plans to restore a domU's entry from a standby's record, unless the table has a line for it.

@@ -19,12 +19,12 @@ mod configs;
 mod entries;
 
 use self::configs::RestoredConfig;
-use crate::core::contact::Ability;
-use crate::core::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::fleet::Fleet;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
-use crate::core::xen::Toolstack;
+use crate::core::host_facts::contact::Ability;
+use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_lists;

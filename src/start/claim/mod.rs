@@ -22,12 +22,12 @@ pub(super) use creation::NoQueue;
 pub(crate) use creation::{CreationTurn, create_all};
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
-use crate::core::history::Operation;
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::start::claim::ClaimStep;
 use crate::core::start::{Decision, Permit};
-use crate::core::xen::Domain;
+use crate::core::stored::history::Operation;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
+use crate::core::words::xen::Domain;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;

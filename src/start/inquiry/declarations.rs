@@ -2,9 +2,9 @@
 //! without such a host, whether it was declared dead here or on a peer.
 
 use super::StartInquiry;
-use crate::core::dead_host::DeadHost;
-use crate::core::names::{ResourceName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::words::names::{ResourceName, add_host, has_host};
 use crate::fleet::{namesakes, survivors};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;

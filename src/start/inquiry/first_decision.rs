@@ -9,15 +9,15 @@
 //! then cannot show where it runs.
 
 use super::{StartInquiry, log_error};
-use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::links::links;
 use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::names::{DomuName, HostName, unique};
 use crate::core::placement::DesiredState;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, HostName, unique};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
 use crate::host::start_facts::WantedStart;

@@ -6,9 +6,9 @@
 
 use super::{StartInquiry, log_error};
 use crate::core::lifecycle::events::PlacementWrite;
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{all_resources_of, own_resources_of};
+use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;

@@ -15,12 +15,12 @@ mod marks;
 mod under_lock;
 
 use crate::core::fleet::Fleet;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::remembered_fleet::RememberedFleet;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, shared_resources_of};
+use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};

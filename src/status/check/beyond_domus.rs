@@ -1,23 +1,23 @@
 //! The findings that are not about the checked domUs, but about other domUs and about the files of
 //! the hosts. They are looked for only in a check of all domUs.
 
-use crate::core::settings::SettingsFile;
+use crate::core::config::settings::SettingsFile;
 use crate::host::observe::readiness;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::snapshots::snapshots_in;
-use crate::core::advice::Advice;
 use crate::core::batch::planner::PlanRules;
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
 use crate::core::drbd::Replica;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::exit::CommandResult;
 use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
 use crate::core::health::power::{PowerFacts, table_finding};
 use crate::core::health::{Finding, HostFacts};
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -4,14 +4,14 @@
 use super::{beyond_domus, domus, peers, snapshots};
 use crate::cli::status::CheckArgs;
 use crate::core::batch::deadline;
-use crate::core::exit::CommandResult;
+use crate::core::config::settings::SettingsFile;
 use crate::core::fleet::{Fleet, Rehearsal};
 use crate::core::health::{self, Finding, HostFacts, Key, KeyState};
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::names::{DomuName, HostName};
-use crate::core::settings::SettingsFile;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
 use crate::core::wire::options::WireOptions;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;

@@ -3,10 +3,10 @@
 //! The *partners* of a domU are the hosts of its table entry, and its home if it is visiting.
 
 use crate::cli::status::CheckArgs;
-use crate::core::exit::CommandResult;
+use crate::core::config::migrate_options;
 use crate::core::health::CheckedDomu;
-use crate::core::migrate_options;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;

@@ -21,11 +21,11 @@ mod text;
 pub(super) use collect::run_checks;
 
 use crate::cli::status::CheckArgs;
-use crate::core::advice::Advice;
-use crate::core::exit::{CommandResult, Exit};
 use crate::core::health::{self, Finding, Level};
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::status::json;
 use serde::Serialize;

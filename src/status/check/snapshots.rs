@@ -5,13 +5,13 @@
 //! the checked domUs.
 
 use crate::cli::status::CheckArgs;
-use crate::core::exit::CommandResult;
 use crate::core::fleet::HostAnswer;
 use crate::core::health::CheckedDomu;
 use crate::core::inventory::Inventory;
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::standby::delivery::SyncCause;
+use crate::core::words::exit::CommandResult;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};

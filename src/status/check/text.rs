@@ -1,11 +1,11 @@
 //! Prints the findings of `check` for a person: one line for each, with its advice, and a summary.
 //! Findings that differ only in their host or domU share a line.
 
-use crate::core::advice::Advice;
-use crate::core::diagnostic::Subject;
 use crate::core::health::{Finding, Level};
-use crate::core::message::Message;
-use crate::core::names::{HostName, join};
+use crate::core::words::advice::Advice;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::core::advice::Advice;
-use crate::core::diagnostic::{Diagnostic, Severity};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Advice;
+use crate::core::words::diagnostic::{Diagnostic, Severity};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
 use crate::status::report::ProblemReport;
 
 #[derive(Serialize)]

@@ -3,12 +3,12 @@
 
 use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::Role;
-use crate::core::exit::Failure;
 use crate::core::fleet::{AnswerStatus, Domu, DomuState, Fleet, Location, Orphan};
 use crate::core::inventory::{HostProblem, Inventory};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::exit::Failure;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::msg;
 use crate::status::dead_hosts::{self, DeadHostJson};

@@ -2,16 +2,16 @@
 
 use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
-use crate::core::advice::Note;
+use crate::core::config::file_error;
+use crate::core::config::migrate_tab;
 use crate::core::drbd::{Replica, Role};
-use crate::core::exit::Failure;
-use crate::core::file_error;
 use crate::core::fleet::{Domu, DomuState, Location};
 use crate::core::inventory::{HostProblem, UnmanagedDomain};
-use crate::core::message::Message;
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
+use crate::core::words::exit::Failure;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::fleet::{LocalStatus, table_faults};
 use crate::host::context::Context;
 use crate::msg;

@@ -15,10 +15,10 @@ mod local;
 pub(super) use fleet::print_fleet;
 pub(super) use local::print_local;
 
-use crate::core::advice::Note;
-use crate::core::exit::{Failure, failed};
 use crate::core::fleet::Domu;
-use crate::core::names::HostName;
+use crate::core::words::advice::Note;
+use crate::core::words::exit::{Failure, failed};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::system::To;
 use serde::Serialize;

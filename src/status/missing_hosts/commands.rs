@@ -7,10 +7,10 @@
 //!   all hosts. `failover ALL --accept-old-data` starts such orphans too.
 //! * It is known to lack writes, as on an Outdated disk. Only `failover DOMU` starts that orphan.
 
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::{Orphan, Orphans};
-use crate::core::names::{HostName, unique};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, unique};
 use crate::msg;
 
 /// The commands that start the orphans. `failover_all` is the usual one.

@@ -7,14 +7,14 @@
 
 mod commands;
 
-use crate::core::advice::{self, Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
     Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, PlanLimits, Problem, RoomPlan,
 };
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::words::advice::{self, Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, has_host, join, unique};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::power_tab;
 use crate::msg;

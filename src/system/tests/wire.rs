@@ -88,7 +88,7 @@ fn send_followed(
         stream: to_stream,
         answers,
     };
-    let options: WireOptions = crate::core::settings::SettingsFile::Migrate
+    let options: WireOptions = crate::core::config::settings::SettingsFile::Migrate
         .parse(options)
         .0
         .wire;

@@ -10,7 +10,7 @@
 //!   0000010a -> 400000000c000000
 //! ```
 
-use crate::core::cpu::{ARCH_CAPS, Cpuid, Leaf};
+use crate::core::host_facts::cpu::{ARCH_CAPS, Cpuid, Leaf};
 
 /// Xen prints this for a leaf that has no subleaves.
 const NO_SUBLEAF: u32 = u32::MAX;
@@ -63,7 +63,7 @@ fn numbers<const N: usize>(text: &str) -> Option<[u32; N]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::cpu::CpuMismatch;
+    use crate::core::host_facts::cpu::CpuMismatch;
     use crate::xen::testing::recorded;
 
     #[test]

@@ -15,8 +15,8 @@ pub mod sxp;
 pub(crate) mod tests;
 pub mod xm_config;
 
-use crate::core::needs::Needs;
-use crate::core::xen::{DomainDisk, open_vswitch_bridge};
+use crate::core::host_facts::needs::Needs;
+use crate::core::words::xen::{DomainDisk, open_vswitch_bridge};
 use crate::system::shortened;
 
 /// What was not understood, for a message.

@@ -4,8 +4,8 @@
 //! `b_info`, here called `build`, is its build info. `kind` is the guest type, such as `pv` or
 //! `hvm`. libxl leaves out most values that are at their default.
 
-use crate::core::needs::Needs;
-use crate::core::xen::DomainDisk;
+use crate::core::host_facts::needs::Needs;
+use crate::core::words::xen::DomainDisk;
 use serde_json::Value;
 
 const KIB_IN_MIB: u64 = 1024;

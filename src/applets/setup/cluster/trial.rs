@@ -1,10 +1,10 @@
 //! The last step of the set-up: asks the new cluster what `status` will ask it.
 
-use crate::core::advice::Note;
-use crate::core::diagnostic::{Diagnostic, Severity};
-use crate::core::exit::{CommandResult, failed};
 use crate::core::fleet::Fleet;
-use crate::core::message::{Message, ToMessage};
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::{Diagnostic, Severity};
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::message::{Message, ToMessage};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::system::SleepEnd;

@@ -1,7 +1,7 @@
 //! Sets up sbd and its watchdog on this host, or takes them away.
 
 use crate::core::cluster::watchdog::{MODULES_FILE, SBD_SETTINGS, SbdSettings, XEN_DRIVER};
-use crate::core::message::Message;
+use crate::core::words::message::Message;
 use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
     is_sbd_running, uses_sbd_without_disk, watchdog_device,

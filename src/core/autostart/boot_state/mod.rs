@@ -17,10 +17,10 @@ pub(crate) use entry::{
 };
 pub use outcome::StartOutcome;
 
-use crate::core::message::Message;
-use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::start::Decision;
-use crate::core::status_file::Moment;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +71,7 @@ pub struct BootState {
     pub maybe_rebooting: BTreeSet<String>,
     /// Resources that are being resynced while a host counts as dead. A resync changes the bitmap
     /// UUID which proves that the dead host has not been back. So the daemon waits for its end, and
-    /// renews that proof (see [`crate::core::absence`]).
+    /// renews that proof (see [`crate::core::stored::absence`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
 }

@@ -2,13 +2,13 @@
 //!
 //! `on` is the domU as one host has it. An *unseen* host has not answered, or was not asked.
 
-use crate::core::advice::Note;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::fleet::problem::{DuplicateDomain, PeerName, Problem};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::xen::ShutdownReason;
+use crate::core::words::advice::Note;
+use crate::core::words::xen::ShutdownReason;
 
 impl<'a> Domu<'a> {
     /// The problem of a domU that several hosts have shown as running.

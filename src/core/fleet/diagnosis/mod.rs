@@ -29,12 +29,12 @@ use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
-use crate::core::advice::Advice;
-use crate::core::lock_holder::LockHolderState;
-use crate::core::names::{DomuName, ResourceName, unique};
+use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::replication::connect;
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, ResourceName, unique};
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.

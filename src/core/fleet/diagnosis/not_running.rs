@@ -9,16 +9,16 @@
 //! * [`Domu::is_stopped_as_seen_by`] asks what DRBD shows on one host: the domU has disks there,
 //!   and the exclusive ones are Secondary on every host that does not count as dead.
 
-use crate::core::advice::Note;
 use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::fleet::problem_advice::attach_and_compare;
-use crate::core::notes::AbandonedData;
 use crate::core::replication::shared::how_to_prepare;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
 use crate::msg;
 
 impl<'a> Domu<'a> {

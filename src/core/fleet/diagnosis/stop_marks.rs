@@ -6,8 +6,8 @@
 
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::problem::{DomuProblem, Problem};
-use crate::core::names::HostName;
 use crate::core::placement::{DesiredState, Home};
+use crate::core::words::names::HostName;
 
 impl Domu<'_> {
     /// The problems of the hosts whose marks are unreadable or stale.

@@ -17,9 +17,9 @@ use super::disk_in_use::{
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{PeerName, Problem};
-use crate::core::advice::Note;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::{connect, verify};
+use crate::core::words::advice::Note;
 
 impl<'a> Domu<'a> {
     /// The problems of one disk on one host: its state, its role and its connections.

@@ -1,15 +1,15 @@
 //! Makes the inventory of one host searchable by name, and takes from it what that host has of one
 //! domU.
 
-use crate::core::domu_list::listed_homes;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
-use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
-use crate::core::status_file::StateEntry;
 use crate::core::storage::own_resources_of;
+use crate::core::stored::domu_list::listed_homes;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use std::collections::{HashMap, HashSet};
 
 /// Looks up the parts of an inventory by name, so that the time to list the domUs grows only

@@ -3,9 +3,9 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{NO_DISK, Replica, ResourceConfig, Role, Suspension};
-use crate::core::last_primary::LastPrimary;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::status_file::Moment;
+use crate::core::stored::last_primary::LastPrimary;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 
 /// Whether other domUs may use a disk at the same time. Only the roles of an exclusive disk tell
 /// where a domU is.

@@ -4,10 +4,10 @@
 //! from drbd.conf. The state file may still name such a host as the domU's home.
 
 use super::DomuOnHost;
-use crate::core::names::HostName;
-use crate::core::notes::Takeover;
 use crate::core::placement::HostRecords;
-use crate::core::status_file::MigrationState;
+use crate::core::stored::notes::Takeover;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::names::HostName;
 
 impl<'a> DomuOnHost<'a> {
     /// What the host's files say about where the domU belongs.

@@ -22,15 +22,15 @@ pub(crate) use disk::{DiskOnHost, DiskSharing};
 pub(crate) use migration::is_useless_migration_domain;
 pub(super) use migration::{has_never_run, is_migrated_away_domain};
 
-use crate::core::contact::Release;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::names::{HostName, ResourceName};
-use crate::core::network::Bridges;
-use crate::core::notes::{StopMark, Takeover};
+use crate::core::host_facts::contact::Release;
+use crate::core::host_facts::network::Bridges;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::status_file::StateEntry;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::stored::notes::{StopMark, Takeover};
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::xen::{Domain, Toolstack};
 
 /// One domU on one host: its domains, its disks, and what the host's files say about it.
 #[derive(Debug, Clone)]

@@ -30,11 +30,11 @@ use super::location::Location;
 use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_domain};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host};
-use crate::core::notes::StopMark;
 use crate::core::placement::Keeper;
 use crate::core::standby::selection::SkipReason;
+use crate::core::stored::notes::StopMark;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, has_host};
 
 /// The orphans of some dead hosts, by what a failover does with them. Each is in exactly one of the
 /// fields, apart from `guessed_to_have_run`.

@@ -9,8 +9,8 @@ use super::room::{FreeMemory, RoomPlan, RoomRequest};
 
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::capacity::DomuStartNeeds;
-use crate::core::names::{DomuName, HostName};
 use crate::core::standby::selection::start_order;
+use crate::core::words::names::{DomuName, HostName};
 
 /// What the plan may and may not do.
 #[derive(Debug, Clone, Copy, Default)]

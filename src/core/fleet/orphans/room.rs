@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::core::names::{DomuName, HostName};
 use crate::core::packing::{self, MemoryOnHost, UNLIMITED_MIB};
+use crate::core::words::names::{DomuName, HostName};
 
 /// A domU that needs a host.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Chooses the host on which an orphan is best started, and says whether its data there may be old.
 
-use crate::core::advice::Note;
 use crate::core::drbd::Disk;
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::names::{DomuName, HostName};
+use crate::core::words::advice::Note;
+use crate::core::words::names::{DomuName, HostName};
 use serde::Serialize;
 
 /// A domU that is down after a host's death, and where it can start.

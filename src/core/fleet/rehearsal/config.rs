@@ -5,17 +5,17 @@
 //! This file reads those results, and compares the standby's config with the running domU.
 
 use super::guest::RehearsedGuest;
-use crate::core::domu_list::{ListedDomu, volume_missing_from_config};
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::capacity::DomuStartNeeds;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName, has_host};
-use crate::core::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::standby::selection::missing_disks;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
-use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+use crate::core::stored::domu_list::{ListedDomu, volume_missing_from_config};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::core::words::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::msg;
 
 impl RehearsedGuest<'_, '_> {

@@ -3,12 +3,12 @@
 
 use super::guest::RehearsedGuest;
 use super::hosts::RehearsedHosts;
-use crate::core::advice::{Advice, Note};
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::ConfigSummary;
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use std::collections::BTreeMap;
 

@@ -4,11 +4,11 @@
 
 use super::DrbdOnHost;
 use super::safe_advice::change_drbd_conf;
-use crate::core::advice::Note;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::health::{Finding, HostFacts};
 use crate::core::inventory::{AfterSplitBrain, Health};
-use crate::core::names::ResourceName;
+use crate::core::words::advice::Note;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// Reports each `after-sb` option of the checked resources, with a warning if it can discard data.

@@ -5,8 +5,8 @@ use super::DrbdOnHost;
 use super::safe_advice::change_drbd_conf;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::health::{Finding, HostFacts};
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Warns of each resource that would not connect again. A migration does not need that, so it is

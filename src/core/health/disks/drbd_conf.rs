@@ -3,11 +3,11 @@
 
 use super::safe_advice::change_drbd_conf;
 use super::{DrbdOnHost, names_where};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::DrbdVersion;
 use crate::core::health::Finding;
-use crate::core::names::{ResourceName, join, unique};
 use crate::core::replication::shared::unnamed_hosts_problem;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// Warns of `become-primary-on` for a domU's own resource.

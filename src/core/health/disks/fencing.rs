@@ -11,10 +11,10 @@
 
 use super::safe_advice::change_drbd_conf;
 use super::{DrbdOnHost, names_where};
-use crate::core::advice::Advice;
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
 use crate::core::health::Finding;
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::Advice;
 use crate::msg;
 
 /// Runs all checks of fencing on one host.

@@ -5,10 +5,10 @@
 
 use super::safe_advice::{if_safe_to_connect, may_connect_all};
 use super::{DrbdOnHost, names_where};
-use crate::core::advice::{Advice, Note};
 use crate::core::health::{Finding, HostFacts};
-use crate::core::names::{ResourceName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// The name in `--json` of the check of the options in force.

@@ -22,12 +22,12 @@ mod out_of_sync;
 mod safe_advice;
 mod sectors;
 
-use crate::core::advice::{Advice, Note};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{Health, Inventory};
-use crate::core::message::Message;
-use crate::core::names::{HostName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, join, unique};
 use crate::msg;
 
 /// Runs all checks of DRBD: first on each host that has answered, then those that compare hosts.

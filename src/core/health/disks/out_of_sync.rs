@@ -4,12 +4,12 @@
 //! A third host is one that is no partner of the domU, so the domU does not migrate there. Towards
 //! a partner such blocks prevent a migration, and are reported with the domU instead.
 
-use crate::core::advice::Note;
 use crate::core::drbd::{Peer, Role};
 use crate::core::health::{Finding, HostFacts};
-use crate::core::names::HostName;
 use crate::core::replication::verify;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Note;
+use crate::core::words::names::HostName;
 
 /// Checks the resources of each checked domU that are Primary on this host.
 pub(super) fn check_third_hosts(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {

@@ -5,9 +5,9 @@
 //! [`connect::may_adjust`] refuses if that could happen.
 
 use super::DrbdOnHost;
-use crate::core::advice::Advice;
-use crate::core::message::Message;
 use crate::core::replication::connect::{self, ConnectRefusal};
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
 use crate::msg;
 
 /// The advice to change drbd.conf on both hosts, and to apply the change. `instruction` is the

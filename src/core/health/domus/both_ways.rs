@@ -1,14 +1,14 @@
 //! What the checks of a migration have in common, whether it leaves this host or returns to it.
 
-use crate::core::advice::Note;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
 use crate::core::health::Finding;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::snapshot::{DomuSnapshot, network};
+use crate::core::words::advice::Note;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
 use crate::msg;
 
 /// The objections to a migration. `target` is `None` if that host did not answer.

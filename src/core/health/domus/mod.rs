@@ -14,18 +14,18 @@ mod both_ways;
 mod partners;
 mod way_back;
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
+use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, Location, Problem, running_twice_warning};
 use crate::core::health::{CheckedDomu, Finding, HostFacts};
 use crate::core::lifecycle::configs;
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName};
 use crate::core::placement::{Home, HostRecords, Placement};
-use crate::core::similar;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::similar;
 use crate::msg;
 use std::ops::ControlFlow;
 

@@ -2,18 +2,18 @@
 //! it.
 
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
-use crate::core::advice::Note;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Domu, Location};
 use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
-use crate::core::status_file::MigrationState;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// Reports first what concerns the domU whatever the partner, and then each partner.

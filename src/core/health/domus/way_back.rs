@@ -1,12 +1,12 @@
 //! Checks the return of a domU that runs on another host, as `reverse` would make it.
 
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
-use crate::core::advice::Note;
-use crate::core::diagnostic::Subject;
 use crate::core::health::{CheckedDomu, Finding, HostFacts};
 use crate::core::migration::{Migration, precheck};
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Note;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks the migration from `host` back home.

@@ -14,14 +14,14 @@ mod setup;
 
 pub(crate) use peer::check_peer;
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::diagnostic::Subject;
+use crate::core::config::migrate_tab;
 use crate::core::health::{Finding, HostFacts, KeyState, Level};
 use crate::core::inventory::Inventory;
-use crate::core::message::Message;
-use crate::core::migrate_tab;
-use crate::core::status_file;
+use crate::core::stored::status_file;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::diagnostic::Subject;
+use crate::core::words::message::Message;
 use crate::msg;
 
 /// Checks that the migration key exists, has no passphrase, and is only for root.

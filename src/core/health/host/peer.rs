@@ -4,14 +4,14 @@
 //! `inventory` is the peer's answer, and `health` the further facts in it that `check` needs.
 
 use super::{count_problems, setup, versions};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{HostAnswer, NoAnswer};
 use crate::core::health::{Finding, HostFacts, KeyState, Level};
 use crate::core::inventory::{Health, Inventory};
 use crate::core::login;
-use crate::core::names::{HostName, join};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, join};
 use crate::msg;
 
 /// By how many seconds the clocks of two hosts may differ. With more, their logs are hard to

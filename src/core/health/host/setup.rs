@@ -1,12 +1,12 @@
 //! The checks of one host by itself, which are the same for this host and for each peer.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::health::{Finding, HostFacts, hotplug};
 use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::login;
-use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Reports what is wrong with the host of `inventory`. `health` is the part of its inventory with

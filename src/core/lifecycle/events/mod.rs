@@ -17,12 +17,12 @@
 
 pub(crate) mod replica_move;
 
-use crate::core::contact::Ability;
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
-use crate::core::names::{DomuName, HostName, add_host};
-use crate::core::notes::{self, StopMark, Takeover};
+use crate::core::host_facts::contact::Ability;
 use crate::core::placement::{DesiredState, needed_takeover};
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::notes::{self, StopMark, Takeover};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::names::{DomuName, HostName, add_host};
 use serde::{Deserialize, Serialize};
 
 /// Something that has happened to a domU.

@@ -4,15 +4,15 @@
 //! them is removed last. So an interrupted move finds the rest by looking again.
 
 use super::PlacementWrite;
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::domu_list::{ListedDomu, ListedEntry};
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
-use crate::core::notes::{self, StopMark, Takeover};
 use crate::core::placement::is_own_entry;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::domu_list::{ListedDomu, ListedEntry};
+use crate::core::stored::notes::{self, StopMark, Takeover};
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

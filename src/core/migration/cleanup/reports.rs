@@ -4,16 +4,16 @@
 //! are two kinds: what a later `recover` can finish, and what needs a person.
 
 use super::Cleanup;
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::split_brain::{
     self, ResourceProblem, disconnected_third_problem, is_connected,
 };
-use crate::core::names::ResourceName;
 use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 impl Cleanup<'_> {

@@ -17,9 +17,9 @@
 
 use super::{Cleanup, resources_with_changed_options};
 use crate::core::action::{Action, Step};
-use crate::core::names::{ResourceName, unique};
 use crate::core::placement::HostRecords;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::names::{ResourceName, unique};
 
 impl Cleanup<'_> {
     /// The final entry of this host when the domU is on the peer. Say web has its home on alpha:

@@ -2,13 +2,13 @@
 //! whether they have all that it wrote on the source (`here`).
 
 use super::{BothHosts, Outcome, Settlement};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::migration::by_hand::{advice_to_choose_disk, domain_id_or_placeholder};
 use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
-use crate::core::names::{ResourceName, join};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{ResourceName, join};
 use crate::msg;
 
 impl BothHosts<'_> {

@@ -32,12 +32,12 @@ mod without_peer;
 
 use self::without_peer::{decide_without_peer, xend_has_handed_over};
 use crate::core::action::{Action, Step};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, cleanup};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
 use crate::msg;
 
 /// Where the domU is.

@@ -3,11 +3,11 @@
 use super::*;
 use crate::core::action::Side;
 use crate::core::drbd::{Connection, Fencing, Options, Role};
-use crate::core::lock_holder::LockHolder;
-use crate::core::message::ToMessage;
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
-use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::xen::Toolstack;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::message::ToMessage;
+use crate::core::words::xen::Toolstack;
 
 fn no_answer() -> Message {
     Message::plain("no answer")

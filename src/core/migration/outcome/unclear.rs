@@ -1,14 +1,14 @@
 //! The outcome for a combination of domains that only a person can judge, and the advice for it.
 
 use super::{BothHosts, Liveness, Outcome, Settlement, advice_to_destroy};
-use crate::core::advice::Advice;
 use crate::core::drbd::Role;
-use crate::core::message::Message;
 use crate::core::migration::arrival;
 use crate::core::migration::by_hand::{
     advice_to_choose_domain, advice_to_resume_or_restart, recover_afterwards,
 };
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
 use crate::msg;
 
 impl BothHosts<'_> {

@@ -11,14 +11,14 @@ use super::{
     DomainsByName, Liveness, Outcome, Settlement, may_be_elsewhere, stayed, still_in_progress,
     still_sending,
 };
-use crate::core::advice::Advice;
 use crate::core::drbd::Role;
 use crate::core::failover;
-use crate::core::message::Message;
 use crate::core::migration::by_hand::{recover_afterwards, resume_command};
 use crate::core::migration::{Migration, split_brain};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::xen::Toolstack;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// Whether DRBD shows that `xm migrate` has succeeded. `xm` does not report that reliably, so for a

@@ -7,14 +7,14 @@
 //! Most checks compare `here.needs`, what the domU requires of a host, with `there.offers`, what
 //! the target has. An older version sends no offers, and those checks then find nothing.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::cpu::{CpuMismatch, Cpuid, abridged_list};
-use crate::core::message::Message;
+use crate::core::host_facts::cpu::{CpuMismatch, Cpuid, abridged_list};
 use crate::core::migration::precheck::{Checks, Objection};
-use crate::core::names::join;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, network};
-use crate::core::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::message::Message;
+use crate::core::words::names::join;
+use crate::core::words::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
 use crate::msg;
 
 impl Checks<'_> {

@@ -31,12 +31,12 @@ pub(crate) use objection::{
 pub(crate) use replicas::{objections_of_thirds, thirds_to_ask};
 pub(crate) use way_back::{has_no_way_back, refusal_to_send};
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
 use crate::core::fleet::Namesake;
-use crate::core::message::Message;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::message::Message;
 use objection::{fix_that_and_retry, try_later};
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is

@@ -1,12 +1,12 @@
 //! A failed check, and the objections and advice that several callers have in common.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::message::{Message, ToMessage};
-use crate::core::migrate_tab;
-use crate::core::names::{DomuName, HostName};
+use crate::core::config::migrate_tab;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// A failed check.

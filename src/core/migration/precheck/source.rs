@@ -1,9 +1,6 @@
 //! The checks before a migration that concern its source, `here`: the domU runs there, and no other
 //! command works on it. Each check that fails adds an objection: what is wrong, and what to do.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
@@ -11,6 +8,9 @@ use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, recover_if_it_does_not_arrive, target_is_this_host, try_later,
 };
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {

@@ -5,21 +5,21 @@
 //! planned migration and collects the objections. A check that fails adds one, which is a reason to
 //! refuse the migration, with advice. The later checks still run.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
+use crate::core::config::migrate_tab;
 use crate::core::lifecycle::configs;
-use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
-use crate::core::names::has_host;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot, PROTOCOL};
-use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::Promoter;
-use crate::core::xen::Toolstack;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::has_host;
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 impl Checks<'_> {

@@ -1,13 +1,13 @@
 use super::*;
-use crate::core::asked::IfRequested;
-use crate::core::check::passed_checks;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
-use crate::core::lock_holder::LockHolder;
+use crate::core::host_facts::asked::IfRequested;
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
 use crate::core::snapshot::{DomainNameKind, ResourceSnapshot};
-use crate::core::status_file::MigrationState;
 use crate::core::storage::Promoter;
-use crate::core::xen::is_older_xen;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::check::passed_checks;
+use crate::core::words::xen::is_older_xen;
 
 fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
     objections(here, there, &migration(), &[])
@@ -81,7 +81,7 @@ fn each_problem_fails_its_check() {
             t.xen_version = "4.14.4".into()
         }),
         ("xm there", Check::Toolstack, |_, t| {
-            t.toolstack = crate::core::xen::Toolstack::Xm
+            t.toolstack = crate::core::words::xen::Toolstack::Xm
         }),
         ("protocol", Check::Protocol, |_, t| t.protocol = 2),
         ("a local disk", Check::Disks, |h, _| {
@@ -122,7 +122,7 @@ fn each_problem_fails_its_check() {
 #[test]
 fn with_xm_a_missing_config_is_only_a_warning() {
     let (mut here, mut there) = pair();
-    here.toolstack = crate::core::xen::Toolstack::Xm;
+    here.toolstack = crate::core::words::xen::Toolstack::Xm;
     there.toolstack = here.toolstack;
     there.config = IfRequested::Known(None);
     assert_eq!(checks(&here, Some(&there)), []);

@@ -3,12 +3,12 @@
 //! Unlike in the other checks, `there` is the host that sends, and this host is the target.
 
 use super::Objection;
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::migrate_tab;
-use crate::core::names::HostName;
+use crate::core::config::migrate_tab;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// For `reverse`: the objection that `migrate2` on the host that has the domU would not send it to

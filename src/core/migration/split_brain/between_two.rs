@@ -13,19 +13,19 @@ use super::commands::{
     DiscardCondition, advice_to_connect, advice_to_discard, link_ends, other_end,
 };
 use super::{ResourceProblem, as_shared_split, inspected_ends, warning_about_other_domus};
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
-use crate::core::message::Message;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, is_promoted_early};
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
 };
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`

@@ -5,13 +5,13 @@
 //! not be inspected. The other end is then `None`.
 
 use super::{advice_on, is_standalone};
-use crate::core::advice::Advice;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
 use crate::core::migration::by_hand::recover_afterwards;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, guard_adjust_advice, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The advice to connect the two ends without a discard. Whether that is safe between these two is

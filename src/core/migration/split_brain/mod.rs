@@ -24,12 +24,12 @@ pub(super) use self::commands::{connect_command, discard_commands};
 pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replica_problem};
 
 use self::commands::discard_command_on_secondary;
-use crate::core::advice::Advice;
 use crate::core::drbd::{Connection, Peer, ResourceConfig};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::msg;
 
 /// What is wrong with a resource, and the advice for it.

@@ -15,15 +15,15 @@ use super::{
     ResourceProblem, advice_on, as_shared_split, connect_command, discard_command_on_secondary,
     warning_about_other_domus,
 };
-use crate::core::advice::Advice;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Role};
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The problem and the advice if one of the two hosts of a migration is StandAlone towards a third.

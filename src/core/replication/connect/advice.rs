@@ -1,10 +1,10 @@
 //! Advice to connect replicas: the commands, and what replaces them if the connect is refused.
 
 use super::{ConnectRefusal, may_adjust};
-use crate::core::advice::Advice;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
-use crate::core::names::ResourceName;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// Guards advice to run `drbdadm adjust` or `up`, which also connect. If [`may_adjust`] refuses,

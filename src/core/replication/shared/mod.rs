@@ -8,13 +8,13 @@ mod split_brain;
 
 pub(crate) use split_brain::SharedSplitBrain;
 
-use crate::core::advice::Advice;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{ConfiguredPeer, Disk, Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect;
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.

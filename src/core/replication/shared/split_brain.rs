@@ -3,14 +3,14 @@
 //! A shared resource has the disks of many domUs. So after a split brain each host, or **side**,
 //! may have the newest data of some of them, and no side can simply be discarded.
 
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::replication::connect;
 use crate::core::replication::write_reach::WriteReach;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 /// A shared resource that is StandAlone, or has guests on both sides of a lost link.

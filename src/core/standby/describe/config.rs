@@ -5,9 +5,9 @@
 //! keeps the resources and the version that it had, so the standbys can still start the domU.
 
 use super::{FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence};
-use crate::core::domu_list::{ConfigVersion, ListedDomu};
-use crate::core::names::ResourceName;
 use crate::core::placement::AtBoot;
+use crate::core::stored::domu_list::{ConfigVersion, ListedDomu};
+use crate::core::words::names::ResourceName;
 
 /// Updates `resources`, `config`, `config_file_name` and `starts_at_boot`, which still have their
 /// previous values. `entry` and `resources_in_use` must be up to date already.

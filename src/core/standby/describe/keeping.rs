@@ -5,8 +5,8 @@
 //! to tell. They prove less, because a standby can have the same files as the home.
 
 use super::{FileLookup, InOtherLists, ListFacts, Presence};
-use crate::core::domu_list::ListedDomu;
 use crate::core::placement::Whereabouts;
+use crate::core::stored::domu_list::ListedDomu;
 
 /// Whether this host keeps the domU. `record` is what the list would have if so, and `was_kept` is
 /// whether the previous list had a full record.

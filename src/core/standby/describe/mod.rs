@@ -19,10 +19,10 @@ mod config;
 mod keeping;
 
 use crate::core::domu_config::rivals::UsedDisks;
-use crate::core::domu_list::{ListedDomu, ListedEntry, ReceivedLists};
-use crate::core::names::{DomuName, ResourceName};
 use crate::core::placement::{Placement, Whereabouts};
 use crate::core::storage::volumes::SharedVolume;
+use crate::core::stored::domu_list::{ListedDomu, ListedEntry, ReceivedLists};
+use crate::core::words::names::{DomuName, ResourceName};
 
 /// What this host shows of a domU.
 #[derive(Debug, Clone)]

@@ -74,7 +74,7 @@ mod tests {
     use crate::core::drbd::{
         Connection, Disk, Fencing, Options, Replica, ResourceConfig, Role, UNNAMED_PEER,
     };
-    use crate::core::xen::{BlockDevice, Domain, DomainState, ShutdownReason};
+    use crate::core::words::xen::{BlockDevice, Domain, DomainState, ShutdownReason};
 
     fn promoted() -> Replica {
         Replica {

@@ -1,20 +1,20 @@
 //! The input of the gate: what this host shows of a domU, and what the other hosts have answered.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
-use crate::core::lock_holder::LockHolder;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::OutlivedDisk;
 use crate::core::start::{DiskDoubt, StartCause};
-use crate::core::status_file::StateEntry;
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
-use crate::core::xen::Domain;
+use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::xen::Domain;
 
 /// What this host knows about a domU with a valid config.
 #[derive(Debug, Clone)]

@@ -27,18 +27,18 @@ mod state_file;
 
 pub use self::facts::{PeerAnswers, StartFacts};
 
-use crate::core::advice::Note;
-use crate::core::dead_host::DiskDeclaration;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Role};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, advice_to_demote};
 use crate::core::start::{
     Decision, DiskDoubt, NoStartReason, StartCause, doubts, elsewhere, local_disks, shared, visit,
 };
 use crate::core::storage::{self, own_resources_of, shared_resources_of};
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::words::advice::Note;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// The permission for one start. Only [`may_start`] makes one.

@@ -5,15 +5,15 @@
 //! refusal, with what DRBD shows of the other hosts.
 
 use super::ExclusiveReplicas;
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
-use crate::core::names::{HostName, join};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::advice_to_recover_without;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
-use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::own_resources_of;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{HostName, join};
 use crate::msg;
 
 /// Refuses if the state file has the domU on another host, or in a migration.

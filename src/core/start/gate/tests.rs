@@ -3,12 +3,12 @@ use crate::core::drbd::{
     ConfiguredPeer, ConfiguredVolume, Connection, Disk, Peer, Replication, ResourceConfig,
     UNNAMED_PEER, Volume, testing,
 };
-use crate::core::lock_holder::LockHolder;
-use crate::core::message::ToMessage;
+use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::placement::{DesiredState, Home, Placement};
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::storage::{DiskSnapshot, Promoter};
-use crate::core::xen::{Domain, DomainState};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::message::ToMessage;
+use crate::core::words::xen::{Domain, DomainState};
 
 fn name(text: &str) -> ResourceName {
     text.parse().unwrap()

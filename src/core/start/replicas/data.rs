@@ -3,13 +3,13 @@
 //! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
 //! drbd.conf says about it.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 /// Refuses if the data here may be old or incomplete. `proof` is why no other host uses it.

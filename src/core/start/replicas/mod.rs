@@ -15,14 +15,14 @@ mod peers;
 pub(super) use data::{check_usable, objection_to_data};
 pub(super) use peers::{advice_to_recover_without, objection_to_peer};
 
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::replication::connect;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartFacts, absent};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 use peers::{missing_peers, proof_by_peers};
 

@@ -4,17 +4,17 @@
 //! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
 //! drbd.conf says about it.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::names::{ResourceName, join, unique};
 use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
-use crate::core::status_file::MigrationState;
 use crate::core::storage::own_resources_of;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// The proof that DRBD's view of the peers gives, or why it gives none.

@@ -10,14 +10,14 @@
 
 use super::rivals::may_be_starting_domu;
 use super::{current_data, disk_users, disks, is_rollback_from, links_of_shared_resources};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::host_facts::contact::Ability;
 use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts, absent, idle_peer};
 use crate::core::storage::shared_resources_of;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 /// Refuses if any answer speaks against the start, or if an answer that is needed is missing.

@@ -8,18 +8,18 @@
 //! says about it.
 
 use super::{is_rollback_from, leads_to_this_host};
-use crate::core::advice::{Advice, Note};
-use crate::core::command::OwnCommand;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::message::Message;
-use crate::core::names::ResourceName;
 use crate::core::replication::connect;
 use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartCause, StartFacts, absent, replicas};
 use crate::core::storage::{DiskKind, shared_resources_of};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// What shows that this host has the current data of a shared resource. The resource must already

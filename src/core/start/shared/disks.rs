@@ -8,7 +8,6 @@
 //! top. An LVM snapshot of a volume puts another layer below it. That changes the identity but not
 //! the top layer, and makes the disk usable on one host at a time (`ExclusiveReason::LvmPool`).
 
-use crate::core::advice::{Advice, Note};
 use crate::core::lifecycle::configs;
 use crate::core::placement::HostRecords;
 use crate::core::replication::shared::how_to_prepare;
@@ -17,6 +16,7 @@ use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, ExclusiveReason, shared_resources_of, writable_disks_only_in,
 };
+use crate::core::words::advice::{Advice, Note};
 use crate::msg;
 
 /// The objection if the device or file of a disk does not exist here. The advice prepares each

@@ -8,8 +8,8 @@
 //! "cleanup pending". [`set_or_remove`] removes such an entry as soon as its list is empty.
 
 use super::ActionContext;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, InspectError, drbd_state};
 use crate::host::store::{caps, migrate_tab, status_file};

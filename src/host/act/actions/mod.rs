@@ -20,10 +20,10 @@ pub(super) use resources::read_replica;
 pub(crate) use resources::{demote, promote, restore_configured_options};
 
 use crate::core::action::Action;
-use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::xen::Toolstack;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
 use crate::host::act::connections;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;

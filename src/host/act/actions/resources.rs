@@ -3,11 +3,11 @@
 
 use super::ActionContext;
 use super::attempts::{AttemptError, attempt_error, final_error, retry, retryable_error};
-use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{DrbdVersion, Role};
-use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};

@@ -11,11 +11,11 @@
 mod permit;
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::replication::thirds;
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;

@@ -8,10 +8,10 @@
 use super::read_with_options;
 use crate::core::drbd::Peer;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
 use crate::host::peers::Peers;

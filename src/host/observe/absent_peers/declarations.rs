@@ -5,13 +5,13 @@
 //! * For all disks, if DRBD shows a *sign of life* of the host.
 //! * For one disk, if that may have been connected to the host in the meantime. The resync at such
 //!   a connection replaces the bitmap UUIDs. So a declaration is saved with these UUIDs, and
-//!   *lapses* for a disk when they differ. [`crate::core::dead_host`] has the details.
+//!   *lapses* for a disk when they differ. [`crate::core::stored::dead_host`] has the details.
 
-use crate::core::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::drbd::Role;
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
-use crate::core::names::ResourceName;
-use crate::core::status_file::StateEntry;
+use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::ResourceName;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, status_file};

@@ -7,12 +7,12 @@
 
 mod declarations;
 
-use crate::core::absence::AbsentPeer;
-use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::generation::VolumeUuids;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, DrbdVersion, Peer, ResourceConfig};
-use crate::core::names::{HostName, ResourceName};
+use crate::core::stored::absence::AbsentPeer;
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{DrbdError, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;

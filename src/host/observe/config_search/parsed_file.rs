@@ -1,10 +1,10 @@
 //! A config file with what the toolstack makes of it, and which domU it is for.
 
 use super::is_named_after;
+use crate::core::config::file_error::quoted;
+use crate::core::config::plain_text;
 use crate::core::domu_config::DomuConfig;
-use crate::core::file_error::quoted;
-use crate::core::names::DomuName;
-use crate::core::plain_text;
+use crate::core::words::names::DomuName;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;

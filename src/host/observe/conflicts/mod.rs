@@ -14,10 +14,10 @@ mod warnings;
 pub(crate) use boot_services::{DRBD_BOOT_SERVICES, evacuates_at_shutdown, starts_at_boot};
 pub(crate) use warnings::ConflictingServices;
 
-use crate::core::advice::Advice;
-use crate::core::exit::{Exit, Failure};
-use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::words::advice::Advice;
+use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::cluster_status;
 use crate::msg;

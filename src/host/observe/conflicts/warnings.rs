@@ -5,8 +5,8 @@
 
 use super::boot_services::{DRBD_BOOT_SERVICES, starts_at_boot};
 use super::unreadable_cib;
-use crate::core::advice::{Advice, Note};
-use crate::core::message::Message;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::config_search::stem;
 use crate::host::observe::xendomains::{Xendomains, file_name};

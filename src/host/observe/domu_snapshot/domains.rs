@@ -5,11 +5,11 @@
 //!   It has the disks, bridges and guest type, and may differ from the domU's config file.
 
 use super::SnapshotPurpose;
-use crate::core::asked::IfRequested;
 use crate::core::drbd::Role;
+use crate::core::host_facts::asked::IfRequested;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::storage::DiskSnapshot;
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::words::xen::{Domain, Toolstack};
 use crate::host::observe::inspect::{DisksOfDomain, HostState};
 use crate::host::store::caps;
 use crate::system::System;

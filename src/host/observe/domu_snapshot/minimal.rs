@@ -1,14 +1,14 @@
 //! The *minimal* snapshot of a domU, with which every other snapshot begins. It is made of what the
 //! [`HostState`] has read already, and of small files such as the locks and the domU's notes.
 
-use crate::core::asked::IfRequested;
-use crate::core::migrate_options::{self, CheckedOptions};
-use crate::core::names::{DomuName, ResourceName};
-use crate::core::needs::Needs;
+use crate::core::config::migrate_options::{self, CheckedOptions};
+use crate::core::host_facts::asked::IfRequested;
+use crate::core::host_facts::needs::Needs;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::wire::WireAbilities;
-use crate::core::xen::Domain;
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};

@@ -18,12 +18,12 @@ mod domains;
 mod minimal;
 mod replicas;
 
-use crate::core::asked::IfRequested;
 use crate::core::drbd::DrbdVersion;
-use crate::core::names::{DomuName, ResourceName};
+use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{Crash, DomuSnapshot};
-use crate::core::xen::Toolstack;
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::host::disk_doubts::differing_writer;
 use crate::host::observe::inspect::{HostState, InspectError};

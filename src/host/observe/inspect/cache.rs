@@ -5,8 +5,8 @@
 //! The domains, DRBD's replicas, the table and the state file are read anew each time.
 
 use super::{HostState, InspectError};
-use crate::core::names::HostName;
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::words::names::HostName;
+use crate::core::words::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};

@@ -1,9 +1,9 @@
 //! The error of an inspection of this host, and how it is told to the operator.
 
-use crate::core::advice::{Advice, Note};
-use crate::core::exit::{Exit, Failure, failed};
-use crate::core::message::{Message, ToMessage};
-use crate::core::status_file;
+use crate::core::stored::status_file;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::exit::{Exit, Failure, failed};
+use crate::core::words::message::{Message, ToMessage};
 use crate::msg;
 use crate::xen::XenError;
 use std::io;

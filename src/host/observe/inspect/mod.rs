@@ -11,16 +11,16 @@
 mod cache;
 mod error;
 
-use crate::core::domu_list::{DomuList, ReceivedLists};
+use crate::core::config::migrate_tab::Table;
 use crate::core::drbd::DrbdVersion;
-use crate::core::migrate_tab::Table;
-use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::network::Bridges;
-use crate::core::notes::Takeover;
+use crate::core::host_facts::network::Bridges;
 use crate::core::snapshot::{Offers, domain_name_kind};
-use crate::core::status_file::StateFile;
 use crate::core::storage::{DiskSnapshot, DiskUser};
-use crate::core::xen::{Domain, Toolstack};
+use crate::core::stored::domu_list::{DomuList, ReceivedLists};
+use crate::core::stored::notes::Takeover;
+use crate::core::stored::status_file::StateFile;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;

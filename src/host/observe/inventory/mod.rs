@@ -7,12 +7,12 @@
 mod other_hosts;
 mod scope_filter;
 
+use crate::core::config::migrate_tab::TableEntry;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
-use crate::core::migrate_tab::TableEntry;
-use crate::core::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
-use crate::core::status_file::{Moment, StateFile};
+use crate::core::stored::status_file::{Moment, StateFile};
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};

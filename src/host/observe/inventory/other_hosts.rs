@@ -1,7 +1,7 @@
 //! Finds the other hosts that this host's files name, and those whose DRBD role it cannot see.
 
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::names::{HostName, ResourceName, add_host};
+use crate::core::words::names::{HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use std::collections::HashMap;
 

@@ -5,14 +5,14 @@ use super::FOLDER;
 use super::planned_start::{
     PlannedStart, plan_start_of_found, plan_starts, read_error, rivals_error,
 };
+use crate::core::config::file_error::printable;
 use crate::core::domu_config;
 use crate::core::domu_config::rivals::RivalConfigs;
-use crate::core::file_error::printable;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
 use crate::core::placement::AtBoot;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_notes;
 use crate::msg;

@@ -2,9 +2,9 @@
 
 use super::{BOOT_STATE_FILE, ROUND_LOCK};
 use crate::core::autostart::boot_state::BootState;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::DomuName;
 use crate::msg;
 use crate::system::{Console, System, To};
 use std::io::ErrorKind;

@@ -1,7 +1,7 @@
 //! Waits at a shutdown for the domUs that are still migrating to this host.
 
-use crate::core::names::{HostName, join};
-use crate::core::status_file::StateEntry;
+use crate::core::stored::status_file::StateEntry;
+use crate::core::words::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::status_file;

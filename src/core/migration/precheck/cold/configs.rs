@@ -7,13 +7,13 @@
 //! target of the move.
 
 use super::config_owner;
-use crate::core::advice::Advice;
-use crate::core::check::Check;
 use crate::core::lifecycle::configs;
 use crate::core::migration::precheck::{self, Checks, Objection};
-use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, config_disks};
 use crate::core::storage::{DiskKind, DiskSnapshot, own_resources_of};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 impl Checks<'_> {

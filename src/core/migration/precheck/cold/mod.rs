@@ -16,19 +16,19 @@ mod configs;
 mod permission;
 mod starts;
 
-use crate::core::advice::Advice;
-use crate::core::asked::IfRequested;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
-use crate::core::message::Message;
+use crate::core::host_facts::asked::IfRequested;
+use crate::core::host_facts::contact::Ability;
 use crate::core::migration::precheck::{self, Checks, Objection};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-use crate::core::xen::Toolstack;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// The checks that are about copying the memory of a running domU.

@@ -1,18 +1,18 @@
 //! Applies the rules of [`crate::core::lifecycle::permission`] on the host that will ask, so that a
 //! cold move is refused before the domU is shut down.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::permission::{
     belongs_to, may_come_from, own_entry_excludes, peer_has_all_resources,
 };
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Why `target` would refuse to start the domU in a cold move from `source`.

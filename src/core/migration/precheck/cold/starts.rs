@@ -5,19 +5,19 @@
 //! therefore given the facts as they will be after the shutdown.
 
 use super::config_owner;
-use crate::core::advice::{Advice, Note};
-use crate::core::check::Check;
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::migration::precheck::{Checks, Objection, fix_that_and_retry};
-use crate::core::names::ResourceName;
 use crate::core::placement::Placement;
 use crate::core::replication::thirds;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, config_disks};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::check::Check;
+use crate::core::words::names::ResourceName;
 use crate::msg;
 
 impl Checks<'_> {

@@ -4,11 +4,11 @@
 //! `on_source` and `on_target` are one resource as each host shows it, and `to` is the target.
 
 use super::{DiskProblem, advice_to_use_hosts_with_disks};
-use crate::core::advice::Advice;
 use crate::core::drbd::DrbdVersion;
-use crate::core::names::HostName;
 use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::HostName;
 use crate::msg;
 
 /// The problem of a target that has no disk on purpose, by the drbd.conf of either host.

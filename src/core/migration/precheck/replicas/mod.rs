@@ -24,15 +24,15 @@ pub(super) use one_end::replica_problem;
 pub(super) use target_data::{differing_blocks_problem, failed_disk_problem};
 pub(crate) use target_data::{objections_of_thirds, thirds_to_ask};
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::is_resyncing;
-use crate::core::message::Message;
 use crate::core::migration::precheck::Checks;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
 use crate::msg;
 
 /// What is wrong, and what to do.

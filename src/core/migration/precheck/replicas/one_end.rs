@@ -4,15 +4,15 @@
 //! the right role, its status is complete, its links work, and its own disks are good.
 
 use super::DiskProblem;
-use crate::core::advice::Advice;
 use crate::core::drbd::{
     Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
 };
 use crate::core::fleet::is_resyncing;
-use crate::core::message::Message;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The first problem of the replica on one end. Without a `required_role`, any role will do.

@@ -7,14 +7,14 @@
 //! [`objections_of_thirds`].
 
 use super::DiskProblem;
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
 use crate::core::migration::precheck::Objection;
-use crate::core::names::{HostName, ResourceName};
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, verify_is_owed};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,

@@ -3,15 +3,15 @@
 //! Such a resource is Primary on both hosts all the time, so there is no promotion that DRBD could
 //! refuse. The hosts have to make sure themselves that the target may go on with the domU.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::message::Message;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Checks;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::start_needs_all_sharing_hosts;
-use crate::core::xen::{Toolstack, is_older_xen};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::xen::{Toolstack, is_older_xen};
 use crate::msg;
 
 impl Checks<'_> {

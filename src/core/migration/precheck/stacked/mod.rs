@@ -15,15 +15,15 @@ mod handover;
 mod same_disk;
 mod shared_resources;
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::contact::Ability;
+use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{Checks, Objection};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{
     DiskAtPath, DiskKind, DiskSnapshot, DiskStack, ExclusiveReason, own_resource_advice,
 };
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
 use crate::msg;
 
 impl<'a> Checks<'a> {

@@ -2,13 +2,13 @@
 //! volume or a file on a shared resource has to be active or mounted on both hosts, and each host
 //! may have something else under that path.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::replicas::DiskProblem;
 use crate::core::migration::precheck::{Checks, Objection, try_later};
 use crate::core::storage::{DiskAtPath, DiskSnapshot, DiskStack, MappingFault};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {

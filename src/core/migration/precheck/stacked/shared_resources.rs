@@ -1,17 +1,17 @@
 //! Checks the shared resources below a domU's disks: each must be connected, Primary and UpToDate
 //! on both the source (`here`) and the target (`there`). None of these checks can be ignored.
 
-use crate::core::advice::Advice;
-use crate::core::check::Check;
-use crate::core::command::OwnCommand;
-use crate::core::contact::Ability;
 use crate::core::drbd::{Peer, Role};
+use crate::core::host_facts::contact::Ability;
 use crate::core::migration::precheck::Checks;
 use crate::core::migration::precheck::replicas::{
     self, DiskProblem, advice_to_restore_link, advice_to_use_hosts_with_disks,
 };
 use crate::core::replication::shared::{SharedSplitBrain, check_handover};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {

@@ -4,12 +4,12 @@ use super::super::program::{DISKS, RESOURCE, WEB};
 use serde_json::{from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
-use xen_drbd::core::dead_host::{BitmapUuids, DiskDeclaration};
 use xen_drbd::core::drbd::generation::VolumeUuids;
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start::claim::{Proof, check_after_promotion};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
+use xen_drbd::core::stored::dead_host::{BitmapUuids, DiskDeclaration};
 
 /// The numbers of two data generations; 0 is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

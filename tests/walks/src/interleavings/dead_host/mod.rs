@@ -1,7 +1,7 @@
 //! Two hosts, and an operator who calls one of them dead. The model checker tries every order of
 //! starts, stops, power failures, returns, and of cuts and repairs of the link.
 //!
-//! Whether a host may start the domU is decided by `core::start` and `core::dead_host`. The model
+//! Whether a host may start the domU is decided by `core::start` and `core::stored::dead_host`. The model
 //! takes the worst case: no program ever notices that the dead host is back, so only DRBD's metadata
 //! can end the word.
 //!

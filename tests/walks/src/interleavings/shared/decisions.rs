@@ -8,8 +8,8 @@ use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::DomuSnapshot;
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use xen_drbd::core::status_file::{MigrationState, Moment, StateEntry};
 use xen_drbd::core::storage::DiskSnapshot;
+use xen_drbd::core::stored::status_file::{MigrationState, Moment, StateEntry};
 
 /// What one host has said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]

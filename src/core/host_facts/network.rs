@@ -1,0 +1,207 @@
+//! Whether the clients of a domU can reach it on a host: the uplinks of the bridges, and the
+//! settings that interrupt a guest's network after a move.
+//!
+//! Only Linux bridges are known. With Open vSwitch, or a host with an older version, these checks
+//! find nothing.
+
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The Linux bridges of a host, by name.
+pub type Bridges = BTreeMap<String, Bridge>;
+
+/// A Linux bridge.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bridge {
+    pub uplink: Uplink,
+    pub mtu: Option<u32>,
+    /// How many seconds STP keeps a new port from forwarding; 0 without STP.
+    pub stp_delay: u32,
+}
+
+/// The way from a bridge to other machines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Uplink {
+    /// The bridge has only the ports of guests. It may be meant to be private.
+    Absent,
+    /// The bridge is down, or none of its network cards has a link.
+    Down,
+    Live,
+    #[serde(other)]
+    Unknown,
+}
+
+/// A network interface, with those that it sends through.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Interface {
+    /// A guest's port, or a dummy: it leads to no other machine.
+    Internal,
+    /// A network card, or a tunnel. `None`: its state cannot be read.
+    Card { has_link: Option<bool> },
+    /// A bridge with its ports, a bond with its members, or a VLAN with its parent.
+    Stacked { is_up: bool, lower: Vec<Interface> },
+}
+
+impl Interface {
+    /// Whether this interface reaches other machines. Only the cards at the bottom count: any
+    /// guest's port keeps a bridge up, and a bond without link monitoring is always up.
+    pub(crate) fn uplink(&self) -> Uplink {
+        match self {
+            Interface::Internal => Uplink::Absent,
+            Interface::Card { has_link } => match has_link {
+                Some(true) => Uplink::Live,
+                Some(false) => Uplink::Down,
+                None => Uplink::Unknown,
+            },
+            Interface::Stacked { is_up, lower } => {
+                let found: Vec<Uplink> = lower.iter().map(Interface::uplink).collect();
+                let best = [Uplink::Live, Uplink::Unknown, Uplink::Down]
+                    .into_iter()
+                    .find(|uplink| found.contains(uplink));
+                match best {
+                    None => Uplink::Absent,
+                    Some(_) if !is_up => Uplink::Down,
+                    Some(best) => best,
+                }
+            }
+        }
+    }
+}
+
+impl Uplink {
+    /// Whether it is certain that no other machine is reached.
+    pub(crate) fn is_missing(self) -> bool {
+        matches!(self, Uplink::Absent | Uplink::Down)
+    }
+}
+
+/// A bridge on which a domU is cut off from its clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostUplink {
+    pub bridge: String,
+    uplink: Uplink,
+}
+
+impl LostUplink {
+    pub(crate) fn describe(&self, host: &HostName) -> Message {
+        if self.uplink == Uplink::Absent {
+            msg!("bridge {} has no network card on {}", self.bridge, host)
+        } else {
+            msg!("the uplink of {} is down on {}", self.bridge, host)
+        }
+    }
+
+    /// The advice, as it is typed on the host of the bridge.
+    pub(crate) fn advice(&self) -> Advice {
+        Advice::See("ip -brief link".to_string())
+    }
+}
+
+/// The bridges among `used` that should have an uplink on a host and have none. A bridge without a
+/// network card counts as private, unless it has an uplink on another host. `bridges` are those of
+/// the host itself, and `others` those of each other host.
+pub(crate) fn lost_uplinks(
+    used: &[String],
+    bridges: &Bridges,
+    others: &[&Bridges],
+) -> Vec<LostUplink> {
+    let mut lost = Vec::new();
+    for name in used {
+        let uplink = uplink_of(bridges, name);
+        let is_live_elsewhere = others
+            .iter()
+            .any(|other| uplink_of(other, name) == Uplink::Live);
+        if uplink == Uplink::Down || (uplink == Uplink::Absent && is_live_elsewhere) {
+            let bridge = name.clone();
+            lost.push(LostUplink { bridge, uplink });
+        }
+    }
+    lost
+}
+
+pub(crate) fn uplink_of(bridges: &Bridges, name: &str) -> Uplink {
+    bridges
+        .get(name)
+        .map_or(Uplink::Unknown, |bridge| bridge.uplink)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn card(has_link: bool) -> Interface {
+        Interface::Card {
+            has_link: Some(has_link),
+        }
+    }
+
+    fn on(lower: &[Interface]) -> Interface {
+        Interface::Stacked {
+            is_up: true,
+            lower: lower.to_vec(),
+        }
+    }
+
+    fn host(uplink: Uplink) -> Bridges {
+        let bridge = Bridge {
+            uplink,
+            mtu: Some(1500),
+            stp_delay: 0,
+        };
+        Bridges::from([("br0".to_string(), bridge)])
+    }
+
+    #[test]
+    fn the_ports_of_guests_are_no_uplink() {
+        assert_eq!(on(&[]).uplink(), Uplink::Absent);
+        assert_eq!(on(&[Interface::Internal]).uplink(), Uplink::Absent);
+        assert_eq!(
+            on(&[Interface::Internal, card(false)]).uplink(),
+            Uplink::Down
+        );
+    }
+
+    #[test]
+    fn one_member_of_a_bond_below_a_vlan_is_enough() {
+        let bridge = |members: &[Interface]| on(&[on(&[on(members)])]);
+        assert_eq!(bridge(&[card(false), card(true)]).uplink(), Uplink::Live);
+        assert_eq!(bridge(&[card(false), card(false)]).uplink(), Uplink::Down);
+    }
+
+    #[test]
+    fn an_interface_that_is_down_hides_the_card_below_it() {
+        let vlan = Interface::Stacked {
+            is_up: false,
+            lower: vec![card(true)],
+        };
+        assert_eq!(on(&[vlan]).uplink(), Uplink::Down);
+    }
+
+    #[test]
+    fn a_card_that_cannot_be_read_is_not_down() {
+        let unread = Interface::Card { has_link: None };
+        assert_eq!(on(&[card(false), unread]).uplink(), Uplink::Unknown);
+    }
+
+    #[test]
+    fn a_bridge_without_a_card_is_private_unless_another_host_has_one() {
+        let used = ["br0".to_string()];
+        let is_lost = |here, there| !lost_uplinks(&used, &host(here), &[&host(there)]).is_empty();
+        assert!(!is_lost(Uplink::Absent, Uplink::Absent));
+        assert!(!is_lost(Uplink::Absent, Uplink::Unknown));
+        assert!(is_lost(Uplink::Absent, Uplink::Live));
+        assert!(is_lost(Uplink::Down, Uplink::Down));
+        assert!(!is_lost(Uplink::Unknown, Uplink::Live));
+    }
+
+    #[test]
+    fn a_word_of_a_later_version_is_unknown() {
+        let read: Uplink = serde_json::from_str("\"flapping\"").unwrap();
+        assert_eq!(read, Uplink::Unknown);
+    }
+}

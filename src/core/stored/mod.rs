@@ -1,0 +1,13 @@
+//! The formats of the files that this program writes. Released versions read them too.
+
+pub mod absence;
+pub mod dead_host;
+pub mod domu_list;
+pub mod failover_result;
+pub mod former_replica;
+pub(crate) mod history;
+pub mod last_primary;
+pub mod notes;
+pub mod remembered_fleet;
+pub(crate) mod rename;
+pub mod status_file;

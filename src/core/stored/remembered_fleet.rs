@@ -1,0 +1,495 @@
+//! What a host remembers of all hosts: which there are, and which guests each was running.
+//!
+//! A dead host cannot name its peers, so without this it would hide the hosts behind it. The
+//! records travel with the lists and the inventories. They tell whom to ask, what to miss, and which
+//! names another host has taken. They never permit a start that DRBD does not.
+//!
+//! Whoever sees a host differ from its record raises the record's *serial*, and the higher serial
+//! wins. So no clock matters, and a host that has lost its files overtakes its old record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::core::config::file_error::printable;
+use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
+use crate::core::stored::notes::StopMark;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::msg;
+
+/// The most hosts that are followed. The records of a faulty peer could name any number.
+const MAX_HOSTS: usize = 100;
+
+/// The records, by the name that each host gives itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RememberedFleet(BTreeMap<HostName, RememberedHost>);
+
+/// The fields are in the order in which they decide between two records.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+struct RememberedHost {
+    serial: u32,
+    /// The hosts that its table, its state file and its drbd.conf name.
+    peers: Vec<HostName>,
+    /// The domUs on DRBD that it was running, was waiting to start, or had sent away.
+    domus: Vec<DomuName>,
+    /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<String>,
+    /// For the domUs whose last mark there is a `start`, that serial. They drop this too.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    starts: BTreeMap<DomuName, u64>,
+    /// The domUs that it has run while a host without their disks had a guest of the same name. Only
+    /// the host itself notes them. Releases before 0.7.0 drop this.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    beside_namesakes: BTreeMap<DomuName, NameClaim>,
+    /// The domUs that it wanted running, and did not have. Releases before 0.7.0 drop this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    down: Vec<DomuName>,
+    /// The hosts that count as dead there, with the generations at which their disks parted. They
+    /// drop this too.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    dead: BTreeMap<HostName, BTreeMap<ResourceName, BitmapUuids>>,
+}
+
+/// Which guest a host means by a name that another guest has too.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+struct NameClaim {
+    resources: Vec<ResourceName>,
+    /// The resources of the other claims that were known while the guest ran.
+    beside: Vec<ResourceName>,
+}
+
+impl NameClaim {
+    fn has_run_beside(&self, other: &NameClaim) -> bool {
+        let mut known = self.beside.iter().chain(&self.resources);
+        known.any(|it| other.resources.contains(it))
+    }
+}
+
+/// A guest of this host, for telling it from others of its name.
+pub(crate) struct OwnGuest<'a> {
+    pub name: &'a DomuName,
+    pub resources: Vec<ResourceName>,
+    /// The other hosts that have one of its disks, or had it before a move.
+    pub disk_hosts: Vec<HostName>,
+}
+
+impl RememberedHost {
+    fn wants(&self, domu: &DomuName) -> bool {
+        self.domus.contains(domu) || self.down.contains(domu)
+    }
+
+    /// Whether the guest of that name on this record's `host` is another one.
+    fn has_namesake_of(&self, host: &HostName, guest: &OwnGuest<'_>) -> bool {
+        let has_its_disks = has_host(&guest.disk_hosts, host);
+        match self.beside_namesakes.get(guest.name) {
+            Some(NameClaim { resources, .. }) => {
+                !has_its_disks || !resources.iter().any(|it| guest.resources.contains(it))
+            }
+            None => !has_its_disks && self.domus.contains(guest.name),
+        }
+    }
+}
+
+impl RememberedFleet {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Notes what a host shows now.
+    pub(crate) fn note(
+        &mut self,
+        host: &HostName,
+        mut peers: Vec<HostName>,
+        mut domus: Vec<DomuName>,
+    ) {
+        peers.sort();
+        domus.sort();
+        let record = self.0.entry(host.clone()).or_default();
+        if record.peers != peers || record.domus != domus {
+            record.serial = record.serial.saturating_add(1);
+            record.peers = peers;
+            record.domus = domus;
+        }
+    }
+
+    pub(crate) fn note_down(&mut self, host: &HostName, mut down: Vec<DomuName>) {
+        let record = self.0.entry(host.clone()).or_default();
+        down.retain(|domu| !record.domus.contains(domu));
+        down.sort();
+        if record.down != down {
+            record.serial = record.serial.saturating_add(1);
+            record.down = down;
+        }
+    }
+
+    pub(crate) fn note_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
+        let dead = declarations
+            .iter()
+            .map(|it| (it.host.clone(), it.disks.clone()))
+            .collect();
+        let record = self.0.entry(host.clone()).or_default();
+        if record.dead != dead {
+            record.serial = record.serial.saturating_add(1);
+            record.dead = dead;
+        }
+    }
+
+    /// The serial of the dead host's record, if by that record it has called `us` dead too. Both
+    /// must have parted at the same generation: otherwise they have been connected in between.
+    pub(crate) fn serial_if_mutual(&self, dead: &DeadHost, us: &HostName) -> Option<u32> {
+        let is_mutual = |record: &&RememberedHost| {
+            let about_us = record.dead.iter().filter(|(host, _)| host.same_host(us));
+            let mut disks = about_us.flat_map(|(_, disks)| disks);
+            disks.any(|(name, uuids)| dead.disks.get(name) == Some(uuids))
+        };
+        self.records_of(&dead.host)
+            .filter(is_mutual)
+            .map(|record| record.serial)
+            .max()
+    }
+
+    pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
+        let record = self.0.entry(host.clone()).or_default();
+        if record.maintenance != maintenance {
+            record.serial = record.serial.saturating_add(1);
+            record.maintenance = maintenance;
+        }
+    }
+
+    /// Notes which domUs were started by a command, by the host's `marks`. A standby may be the only
+    /// one to know that, even after the domU has ended there.
+    pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
+        let record = self.0.entry(host.clone()).or_default();
+        let started = marks.iter().filter(|(_, mark)| !mark.off);
+        let starts = started
+            .map(|(domu, mark)| (domu.clone(), mark.serial))
+            .collect();
+        if record.starts != starts {
+            record.serial = record.serial.saturating_add(1);
+            record.starts = starts;
+        }
+    }
+
+    /// Notes which of the `running` guests of `us` have a namesake. A note stays for as long as its
+    /// guest `has_config`, because so may the namesake that was kept from starting.
+    pub(crate) fn note_namesakes(
+        &mut self,
+        us: &HostName,
+        running: &[OwnGuest<'_>],
+        has_config: impl Fn(&DomuName) -> bool,
+    ) {
+        let before = self.0.get(us).map(|own| own.beside_namesakes.clone());
+        let mut noted = before.unwrap_or_default();
+        noted.retain(|domu, _| has_config(domu));
+        for guest in running {
+            let namesakes = self.namesakes(us, guest);
+            if namesakes.is_empty() && !noted.contains_key(guest.name) {
+                continue;
+            }
+            let claims = namesakes.iter().filter_map(|(_, claim)| *claim);
+            let claim = NameClaim {
+                resources: guest.resources.clone(),
+                beside: claims.flat_map(|it| it.resources.clone()).collect(),
+            };
+            noted.insert(guest.name.clone(), claim);
+        }
+        let record = self.0.entry(us.clone()).or_default();
+        if record.beside_namesakes != noted {
+            record.serial = record.serial.saturating_add(1);
+            record.beside_namesakes = noted;
+        }
+    }
+
+    /// The host that has started a guest of this name on other disks, unless this guest has run
+    /// beside it. That may be the same guest, restored from a backup. A host that has made no claim
+    /// counts only if it `has_answered`: its record may be ours, from before a change of name.
+    pub(crate) fn host_with_new_namesake(
+        &self,
+        us: &HostName,
+        guest: &OwnGuest<'_>,
+        has_answered: impl Fn(&HostName) -> bool,
+    ) -> Option<&HostName> {
+        let mut own_claims = Vec::new();
+        for (host, record) in &self.0 {
+            if host == us || !record.has_namesake_of(host, guest) {
+                own_claims.extend(record.beside_namesakes.get(guest.name));
+            }
+        }
+        let mut namesakes = self.namesakes(us, guest).into_iter();
+        let (host, _) = namesakes.find(|(host, claim)| match claim {
+            Some(claim) => !own_claims.iter().any(|own| own.has_run_beside(claim)),
+            None => own_claims.is_empty() && has_answered(host),
+        })?;
+        Some(host)
+    }
+
+    fn namesakes(
+        &self,
+        us: &HostName,
+        guest: &OwnGuest<'_>,
+    ) -> Vec<(&HostName, Option<&NameClaim>)> {
+        let mut namesakes = Vec::new();
+        for (host, record) in &self.0 {
+            if !host.same_host(us) && record.has_namesake_of(host, guest) {
+                namesakes.push((host, record.beside_namesakes.get(guest.name)));
+            }
+        }
+        namesakes
+    }
+
+    /// Whether the host was last seen with a `start` of the domU that is newer than this `stop`.
+    pub(crate) fn has_started_since(
+        &self,
+        host: &HostName,
+        domu: &DomuName,
+        stop: &StopMark,
+    ) -> bool {
+        self.records_of(host).any(|record| {
+            record
+                .starts
+                .get(domu)
+                .is_some_and(|serial| *serial > stop.serial)
+        })
+    }
+
+    /// Tells of the maintenance in which a host was last seen, which may be why it is silent.
+    pub(crate) fn maintenance_remark(&self, host: &HostName) -> Option<Advice> {
+        let state = self
+            .records_of(host)
+            .find_map(|record| record.maintenance.as_ref())?;
+        Some(Advice::Do(msg!("It was last seen {}.", printable(state))))
+    }
+
+    /// Takes the newer records of another host.
+    pub(crate) fn merge(&mut self, other: &RememberedFleet) {
+        for (host, record) in &other.0 {
+            if self.0.get(host).is_none_or(|known| known < record) {
+                self.0.insert(host.clone(), record.clone());
+            }
+        }
+    }
+
+    /// Drops the other domUs from the records, which must not be saved afterwards.
+    pub(crate) fn keep_only(&mut self, is_wanted: impl Fn(&DomuName) -> bool) {
+        for record in self.0.values_mut() {
+            record.domus.retain(&is_wanted);
+            record.down.retain(&is_wanted);
+        }
+    }
+
+    /// The peers of `us`, their peers, and so on.
+    pub(crate) fn other_hosts(&self, us: &HostName) -> Vec<HostName> {
+        let mut hosts = vec![us.clone()];
+        let mut next = 0;
+        while let Some(host) = hosts.get(next).cloned() {
+            for peer in self.records_of(&host).flat_map(|record| &record.peers) {
+                if hosts.len() <= MAX_HOSTS {
+                    add_host(&mut hosts, peer);
+                }
+            }
+            next += 1;
+        }
+        hosts.split_off(1)
+    }
+
+    /// The peers of these hosts, without those that are `known`.
+    pub(crate) fn hosts_behind(&self, hosts: &[HostName], known: &[HostName]) -> Vec<HostName> {
+        let mut behind = Vec::new();
+        for record in hosts.iter().flat_map(|host| self.records_of(host)) {
+            for peer in &record.peers {
+                if !has_host(known, peer) && known.len() + behind.len() < MAX_HOSTS {
+                    add_host(&mut behind, peer);
+                }
+            }
+        }
+        behind
+    }
+
+    /// Drops the records of the hosts that no host of the fleet names any more.
+    pub(crate) fn forget_retired_hosts(&mut self, us: &HostName) {
+        let others = self.other_hosts(us);
+        self.0
+            .retain(|host, _| host == us || has_host(&others, host));
+    }
+
+    pub(crate) fn forget_domu(&mut self, domu: &DomuName) {
+        for host in Vec::from_iter(self.0.keys().cloned()) {
+            self.forget_domu_on(&host, domu);
+        }
+    }
+
+    pub(crate) fn forget_domu_on(&mut self, host: &HostName, domu: &DomuName) {
+        for (name, record) in &mut self.0 {
+            if name.same_host(host) && (record.wants(domu) || record.starts.contains_key(domu)) {
+                record.domus.retain(|other| other != domu);
+                record.down.retain(|other| other != domu);
+                record.starts.remove(domu);
+                record.serial = record.serial.saturating_add(1);
+            }
+        }
+    }
+
+    /// The hosts that were last seen with the domU.
+    pub(crate) fn hosts_with(&self, domu: &DomuName) -> Vec<HostName> {
+        let records = self.0.iter().filter(|(_, it)| it.wants(domu));
+        records.map(|(host, _)| host.clone()).collect()
+    }
+
+    /// A host that was last seen with a domU of this name.
+    pub(crate) fn host_with(&self, name: &str) -> Option<&HostName> {
+        let domu = name.parse().ok()?;
+        let runner = self.0.iter().find(|(_, it)| it.domus.contains(&domu));
+        let (host, _) = runner.or_else(|| self.0.iter().find(|(_, it)| it.wants(&domu)))?;
+        Some(host)
+    }
+
+    /// The domUs of the host when it was last seen.
+    pub(crate) fn domus_on(&self, host: &HostName) -> Vec<DomuName> {
+        self.records_of(host)
+            .flat_map(|record| record.domus.clone())
+            .collect()
+    }
+
+    /// The same, and those that no host was running. Their alarm must outlast the host.
+    pub(crate) fn domus_wanted_on(&self, host: &HostName) -> Vec<DomuName> {
+        let mut domus = self.domus_on(host);
+        for domu in self.records_of(host).flat_map(|record| &record.down) {
+            if !self.0.values().any(|other| other.domus.contains(domu)) {
+                domus.push(domu.clone());
+            }
+        }
+        domus
+    }
+
+    /// The domUs that any host has or wants.
+    pub(crate) fn all_domus(&self) -> BTreeSet<&DomuName> {
+        let records = self.0.values();
+        records
+            .flat_map(|it| it.domus.iter().chain(&it.down))
+            .collect()
+    }
+
+    fn records_of<'a>(&'a self, host: &'a HostName) -> impl Iterator<Item = &'a RememberedHost> {
+        let records = self.0.iter().filter(|(name, _)| name.same_host(host));
+        records.map(|(_, record)| record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::stored::status_file::Moment;
+
+    fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {
+        words
+            .split_whitespace()
+            .map(|word| word.parse().unwrap())
+            .collect()
+    }
+
+    fn host(name: &str) -> HostName {
+        name.parse().unwrap()
+    }
+
+    fn chain() -> RememberedFleet {
+        let mut fleet = RememberedFleet::default();
+        fleet.note(&host("a"), names("b"), names(""));
+        fleet.note(&host("b"), names("a c"), names("web"));
+        fleet.note(&host("c"), names("b d"), names("db"));
+        fleet
+    }
+
+    #[test]
+    fn hosts_behind_others_are_known_until_nobody_names_them() {
+        let mut fleet = chain();
+        assert_eq!(fleet.other_hosts(&host("a")), names::<HostName>("b c d"));
+
+        fleet.note(&host("b"), names("a"), names("web"));
+        fleet.forget_retired_hosts(&host("a"));
+        assert_eq!(fleet.other_hosts(&host("a")), [host("b")]);
+        assert!(fleet.domus_on(&host("c")).is_empty());
+    }
+
+    #[test]
+    fn only_the_next_unknown_hosts_are_behind_a_host() {
+        let behind = |hosts, known| chain().hosts_behind(&names(hosts), &names(known));
+        assert_eq!(behind("b", "a b"), [host("c")]);
+        assert_eq!(behind("c", "a b c"), [host("d")]);
+        assert!(behind("d", "a b c d").is_empty());
+        assert!(behind("b", "a b c").is_empty());
+    }
+
+    #[test]
+    fn only_a_later_start_of_a_remembered_domu_outdates_a_stop() {
+        let web: DomuName = "web".parse().unwrap();
+        let mark = |off, at| StopMark::superseding(None, off, Moment(at), "admin", None);
+        let mut fleet = chain();
+        fleet.note_starts(&host("b"), &[(web.clone(), mark(false, 20))].into());
+        assert!(fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
+        assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 20)));
+        assert!(!fleet.has_started_since(&host("c"), &web, &mark(true, 19)));
+
+        fleet.forget_domu(&web);
+        assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
+    }
+
+    #[test]
+    fn a_name_is_taken_unless_the_guest_has_run_beside_its_namesake() {
+        let web: DomuName = "web".parse().unwrap();
+        let guest = |resource, standby| OwnGuest {
+            name: &web,
+            resources: names(resource),
+            disk_hosts: names(standby),
+        };
+        let (old, restored) = (guest("old", "a b"), guest("new", "c d"));
+        let mut fleet = chain();
+        let taken_by = |fleet: &RememberedFleet, us, guest| {
+            let taker = fleet.host_with_new_namesake(&host(us), guest, |_| false);
+            taker.cloned()
+        };
+        assert_eq!(taken_by(&fleet, "a", &old), None);
+
+        fleet.note(&host("c"), names("b d"), names("web"));
+        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        // It stays taken while the restored guest is down, and its own standby may start that.
+        fleet.note(&host("c"), names("b d"), names(""));
+        fleet.note_namesakes(&host("c"), &[], |_| true);
+        assert_eq!(taken_by(&fleet, "a", &old), Some(host("c")));
+        assert_eq!(taken_by(&fleet, "c", &restored), None);
+        assert_eq!(taken_by(&fleet, "d", &restored), None);
+
+        // The operator starts the old one instead.
+        fleet.note_namesakes(&host("b"), &[guest("old", "a")], |_| true);
+        assert_eq!(taken_by(&fleet, "a", &old), None);
+        assert_eq!(taken_by(&fleet, "c", &restored), Some(host("b")));
+
+        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        assert_eq!(taken_by(&fleet, "a", &old), None);
+        assert_eq!(taken_by(&fleet, "c", &restored), None);
+    }
+
+    #[test]
+    fn an_old_record_does_not_bring_a_forgotten_domu_back() {
+        let mut fleet = chain();
+        fleet.forget_domu(&"web".parse().unwrap());
+        fleet.merge(&chain());
+        assert!(fleet.domus_on(&host("b")).is_empty());
+    }
+
+    #[test]
+    fn a_host_that_has_lost_its_files_overtakes_its_old_record() {
+        let mut elsewhere = chain();
+        elsewhere.note(&host("b"), names("a c"), names("mail web"));
+
+        let mut replaced = RememberedFleet::default();
+        replaced.merge(&elsewhere);
+        replaced.note(&host("b"), names("a c"), names("dns"));
+        elsewhere.merge(&replaced);
+        assert_eq!(elsewhere.domus_on(&host("b")), names::<DomuName>("dns"));
+    }
+}

@@ -1,0 +1,349 @@
+//! What the user can do about a problem, printed on a line of its own.
+
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::{Message, MessagePart, ToMessage};
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::words::xen::Toolstack;
+use crate::msg;
+use serde::{Serialize, Serializer};
+
+/// One piece of advice, by what the user has to do with it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Advice {
+    /// A command that can be pasted and needs no judgement.
+    Fix(String),
+    /// A command that shows more and changes nothing.
+    See(String),
+    /// A command that is right only under a condition that the user must check: "dom0-gamma is
+    /// dead".
+    If(Message, String),
+    /// A command to be typed after the previous one.
+    Then(String),
+    /// A command of one of the other kinds, to be typed on another host.
+    On(HostName, Box<Advice>),
+    /// A whole sentence, without a command to paste.
+    Do(Message),
+}
+
+impl Advice {
+    pub fn recover(domu: &DomuName) -> Advice {
+        OwnCommand::Recover(domu).as_fix()
+    }
+
+    pub(crate) fn recover_once_reachable(domu: &DomuName, host: impl ToMessage) -> Advice {
+        Advice::recover(domu).when(msg!("{} is reachable again", host))
+    }
+
+    pub(crate) fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
+        OwnCommand::failover(domu).as_fix_if(msg!("{} is dead", host))
+    }
+
+    /// For a domU whose name a silent host has given to a guest on other disks.
+    pub(crate) fn failover_despite_namesake(host: &HostName, domu: &DomuName) -> Advice {
+        OwnCommand::failover(domu).as_fix_if(msg!(
+            "{} is dead and its domU of this name may be lost",
+            host
+        ))
+    }
+
+    /// `absent` are all hosts of the domU that are missing. A failover implies one dead host, so
+    /// several have to be named.
+    pub(crate) fn failover_without(
+        host: impl ToMessage,
+        absent: &[HostName],
+        domu: &DomuName,
+    ) -> Advice {
+        if absent.len() < 2 {
+            return Advice::failover_if_dead(host, domu);
+        }
+        let failover = OwnCommand::Failover {
+            domu,
+            dead: absent,
+            reason: None,
+        };
+        failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
+    }
+
+    /// For a stopped domU whose start needs a host that has not answered.
+    pub(crate) fn start_if_up(host: &HostName, domu: &DomuName) -> Advice {
+        OwnCommand::Start(domu).as_fix_if(msg!("{} is up and {} should run", host, domu))
+    }
+
+    /// In place of a failover that would find no usable disk.
+    pub(crate) fn bring_back(host: impl ToMessage) -> Advice {
+        Advice::Do(msg!("Bring {} back: it may have the only good disk.", host))
+    }
+
+    /// The same `If`, with these commands before its own.
+    pub(crate) fn preceded_by(self, mut commands: Vec<String>) -> Advice {
+        let Advice::If(condition, command) = self else {
+            return self;
+        };
+        commands.push(command);
+        Advice::If(condition, join(commands, "; "))
+    }
+
+    pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
+        OwnCommand::failover_fleet(host).as_fix_if(msg!("{} is dead", host))
+    }
+
+    /// The advice to restart a domU that runs although its disk is Secondary. Promoting the disk
+    /// does not attach it to the domU again.
+    pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
+        let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
+        Advice::If(msg!("its memory need not be examined"), command)
+    }
+
+    /// For a cluster that has shrunk to a pair without a qdevice.
+    pub(crate) fn give_up_watchdogs() -> Advice {
+        let command = format!("{} --no-qdevice", OwnCommand::SetupCluster);
+        Advice::If(
+            msg!("the two hosts with disks are to go on alone, without watchdogs"),
+            command,
+        )
+    }
+
+    pub(crate) fn replace_disk(name: &ResourceName) -> Advice {
+        let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
+        Advice::If(msg!("the disk has been replaced"), command)
+    }
+
+    /// For replicas that have lost their volumes, which `drbdadm` cannot make anew.
+    pub(crate) fn rebuild_disks(resources: &[&ResourceName], host: &HostName) -> Advice {
+        let (condition, disk) = match resources {
+            [only] => (msg!("its logical volume is gone"), only.as_str()),
+            _ => (msg!("their logical volumes are gone"), "ALL"),
+        };
+        OwnCommand::RebuildDisk(disk, host).as_fix_if(condition)
+    }
+
+    /// Makes a replica UpToDate that DRBD can compare with no other.
+    pub(crate) fn accept_data_of(name: &ResourceName, host: &HostName) -> Advice {
+        let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");
+        Advice::If(msg!("{} has the best data that is left", host), accept).on(host)
+    }
+
+    /// For a job that is left on a host which has missed its `disk cancel`.
+    pub(crate) fn repeat_cancel(name: &ResourceName) -> Advice {
+        OwnCommand::CancelDiskJob(name).as_fix_if(msg!("all its hosts are up"))
+    }
+
+    /// For a `disk move` that gives up a copy which may be the newest.
+    pub(crate) fn accept_old_data(command: &str, host: &HostName) -> Advice {
+        Advice::If(
+            msg!("what only {} has may be lost", host),
+            format!("{command} --accept-old-data"),
+        )
+    }
+
+    /// For resources that are down, and may have no metadata yet.
+    pub(crate) fn bring_up_on_new_disks(resources: &[&ResourceName]) -> Advice {
+        let names = join(resources, " ");
+        let command = format!("drbdadm create-md {names} && drbdadm up {names}");
+        let condition = match resources {
+            [_] => msg!("the disk has been replaced"),
+            _ => msg!("all these disks have been replaced"),
+        };
+        Advice::If(condition, command)
+    }
+
+    /// The advice for a disk that has failed while DRBD is not connected.
+    pub(crate) fn rescue_failed_disk(name: &ResourceName, host: &HostName) -> Advice {
+        Advice::Do(msg!(
+            "What {} wrote while DRBD {} was not connected is only on its failed disk. Rescue that before you replace it.",
+            host,
+            name
+        ))
+    }
+
+    /// The advice that a sentence of a message was made of, if it has a command and names no host.
+    pub(crate) fn of_sentence(sentence: &str, values: &[Message]) -> Option<Advice> {
+        let [MessagePart::Command(command)] = values.last()?.parts() else {
+            return None;
+        };
+        let command = command.clone();
+        match (sentence, values) {
+            ("Fix: {}", _) => Some(Advice::Fix(command)),
+            ("See: {}", _) => Some(Advice::See(command)),
+            ("Then: {}", _) => Some(Advice::Then(command)),
+            ("If {}: {}", [condition, _]) => Some(Advice::If(condition.clone(), command)),
+            _ => None,
+        }
+    }
+
+    /// The command to paste, if there is one.
+    pub fn command(&self) -> Option<&str> {
+        match self {
+            Advice::Fix(command)
+            | Advice::See(command)
+            | Advice::If(_, command)
+            | Advice::Then(command) => Some(command),
+            Advice::On(_, advice) => advice.command(),
+            Advice::Do(_) => None,
+        }
+    }
+
+    /// Returns this command, to be typed on `host`.
+    pub fn on(self, host: &HostName) -> Advice {
+        match self {
+            Advice::On(..) | Advice::Do(_) => self,
+            command => Advice::On(host.clone(), Box::new(command)),
+        }
+    }
+
+    /// Returns this command, to be typed when `host` is up again.
+    pub fn once_host_is_up(self, host: &HostName) -> Advice {
+        self.when(msg!("{} is up again", host))
+    }
+
+    /// Turns a `Fix` into an `If` with this condition. Other kinds of advice stay as they are.
+    pub fn when(self, condition: Message) -> Advice {
+        match self {
+            Advice::Fix(command) => Advice::If(condition, command),
+            Advice::On(host, advice) => advice.when(condition).on(&host),
+            other => other,
+        }
+    }
+
+    /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
+    /// result ends the maintenance first.
+    pub(crate) fn after_maintenance(self) -> Advice {
+        let is_over = msg!("the maintenance is over");
+        let end = vec![OwnCommand::EndMaintenance.to_string()];
+        match self {
+            Advice::Fix(_) => self.when(is_over).preceded_by(end),
+            Advice::If(own, command) => {
+                Advice::If(msg!("{}, and {}", is_over, own), command).preceded_by(end)
+            }
+            Advice::On(host, advice) => advice.after_maintenance().on(&host),
+            other => other,
+        }
+    }
+
+    /// Returns this advice as a user on `host` should read it: a command for that very host loses
+    /// its "(on HOST)".
+    pub fn as_seen_from(&self, host: &HostName) -> Advice {
+        match self {
+            Advice::On(on, advice) if on.same_host(host) => (**advice).clone(),
+            other => other.clone(),
+        }
+    }
+}
+
+impl ToMessage for Advice {
+    fn to_message(&self) -> Message {
+        let command = Message::command(self.command().unwrap_or_default());
+        match self {
+            Advice::Fix(_) => msg!("Fix: {}", command),
+            Advice::See(_) => msg!("See: {}", command),
+            Advice::If(condition, _) => msg!("If {}: {}", condition, command),
+            Advice::Then(_) => msg!("Then: {}", command),
+            Advice::On(host, advice) => match &**advice {
+                Advice::Fix(_) => msg!("Fix (on {}): {}", host, command),
+                Advice::See(_) => msg!("See (on {}): {}", host, command),
+                Advice::If(condition, _) => msg!("If {} (on {}): {}", condition, host, command),
+                Advice::Then(_) => msg!("Then (on {}): {}", host, command),
+                advice => advice.to_message(),
+            },
+            Advice::Do(sentence) => sentence.clone(),
+        }
+    }
+}
+
+impl Serialize for Advice {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_message().serialize(serializer)
+    }
+}
+
+/// Something that a person should know, and what to do about it.
+#[derive(Debug, Clone, Default, Eq)]
+pub struct Note {
+    pub what: Message,
+    pub advice: Vec<Advice>,
+}
+
+impl Note {
+    pub fn new(what: Message, advice: impl IntoIterator<Item = Advice>) -> Note {
+        Note {
+            what,
+            advice: advice.into_iter().collect(),
+        }
+    }
+}
+
+impl From<Message> for Note {
+    fn from(what: Message) -> Note {
+        Note::new(what, [])
+    }
+}
+
+/// With each advice on an indented line.
+impl ToMessage for Note {
+    fn to_message(&self) -> Message {
+        msg!("{}{}", self.what, indented_lines(&self.advice))
+    }
+}
+
+/// Compares the text, so that a note that was read from the boot state equals the original.
+impl PartialEq for Note {
+    fn eq(&self, other: &Note) -> bool {
+        self.to_message() == other.to_message()
+    }
+}
+
+/// In one line, for JSON.
+impl Serialize for Note {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let advice = self.advice.iter().map(Advice::to_message);
+        let parts = [self.what.clone()].into_iter().chain(advice);
+        Message::join(parts, "; ").serialize(serializer)
+    }
+}
+
+/// The advice to try again, because DRBD stays connected to a dead host until a ping times out.
+pub(crate) fn retry_if_just_died(host: &str) -> Advice {
+    Advice::Do(msg!(
+        "If {} has just lost power, DRBD notices in half a minute: try again.",
+        host
+    ))
+}
+
+/// Formats each advice on a line of its own, to be put below a message.
+pub(crate) fn indented_lines(advice: &[Advice]) -> Message {
+    let mut text = Message::default();
+    for one in advice {
+        text += msg!("\n  {}", one.to_message());
+    }
+    text
+}
+
+impl OwnCommand<'_> {
+    /// Advises this command as a fix that can be pasted without judgement.
+    pub(crate) fn as_fix(self) -> Advice {
+        Advice::Fix(self.to_string())
+    }
+
+    /// Advises this command as one that shows more and changes nothing.
+    pub(crate) fn as_see(self) -> Advice {
+        Advice::See(self.to_string())
+    }
+
+    /// Advises this command under a condition that the operator must check.
+    pub(crate) fn as_fix_if(self, condition: Message) -> Advice {
+        Advice::If(condition, self.to_string())
+    }
+}
+
+/// The advice for a domU that executes on each of these hosts. All domains are paused first, so
+/// that nothing more is written. `recover` then says how to keep one of them.
+pub(crate) fn advice_to_pause_all<'a>(
+    domu: &DomuName,
+    ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
+) -> Vec<Advice> {
+    let pause =
+        |(host, tool): (&HostName, Toolstack)| Advice::Fix(format!("{tool} pause {domu}")).on(host);
+    let mut advice: Vec<Advice> = ends.map(pause).collect();
+    advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
+    advice
+}

@@ -1,0 +1,245 @@
+//! The commands of this program that its advice names, so that each is spelled in one place.
+//!
+//! The `Display` of [`OwnCommand`] has the exact words of each.
+
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::size::Size;
+use std::fmt;
+
+/// The value of `--reason` in printed commands, for the operator to replace.
+pub(crate) const REASON_PLACEHOLDER: &str = "...";
+
+/// A command of this program, as advice prints it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OwnCommand<'a> {
+    // Setting up.
+    /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
+    Setup(&'a str),
+    SetupAll,
+    PrintKeyLines,
+    SetupCluster,
+    /// The same without `--install`.
+    ProposeCluster,
+    /// `init` without `--write`.
+    ProposeEntries,
+    InitWrite,
+    ReplaceBlockDrbd,
+
+    // Inspecting and checking.
+    Status,
+    StatusOfFleet,
+    Disks,
+    Where(&'a DomuName),
+    History(&'a DomuName),
+    /// `xen-migrate ping` to this host.
+    Ping(&'a str),
+    Check,
+    CheckSync,
+    CheckSyncDomu(&'a DomuName),
+    ReplaceConfig(&'a DomuName),
+
+    // Changing disks.
+    /// The name is that of a disk, of a domU, or `ALL`.
+    MoveDisk {
+        name: &'a str,
+        from: &'a HostName,
+        to: Option<&'a HostName>,
+    },
+    GrowDisk(&'a ResourceName, Size),
+    /// The name is that of a disk, or `ALL`.
+    RebuildDisk(&'a str, &'a HostName),
+    CancelDiskJob(&'a ResourceName),
+    RemoveDisk(&'a ResourceName),
+
+    // Starting and stopping.
+    /// `xen-migrate start`, which also takes back a `stop`.
+    Start(&'a DomuName),
+    /// `xen-drbd-auto start DOMU`, for a release without `xen-migrate start`.
+    StartAsAtBoot(&'a DomuName),
+    /// `xen-drbd-auto` with this verb.
+    Autostart(&'static str),
+    Stop(&'a DomuName),
+    Restart(&'a DomuName),
+    Forget(&'a DomuName),
+
+    // Migrating.
+    Migrate {
+        domu: &'a DomuName,
+        to: &'a HostName,
+    },
+    /// `migrate` to a host of the domU's entry.
+    MigrateAway(&'a DomuName),
+    MigrateAll,
+    Reverse(&'a DomuName),
+    ReverseAll,
+    ReverseEvacuated,
+    Rebalance,
+    Recover(&'a DomuName),
+    RecoverAll,
+    EndMaintenance,
+    BeginClusterMaintenance,
+    EndClusterMaintenance,
+
+    // Failing over.
+    Failover {
+        domu: &'a DomuName,
+        /// The hosts to name with `--dead`.
+        dead: &'a [HostName],
+        /// The reason, quoted for a shell. `None`: the placeholder.
+        reason: Option<&'a str>,
+    },
+    FailoverAll {
+        /// The dead host whose domUs are to be started.
+        host: &'a HostName,
+        /// Further hosts, to name with `--dead`.
+        dead: &'a [HostName],
+        except: &'a [DomuName],
+        /// On all survivors.
+        fleet: bool,
+        reason: Option<&'a str>,
+    },
+    /// The whole failover of a dead host that has a switch.
+    FailoverByPower(&'a HostName),
+    NotDead(&'a HostName),
+    Power(&'a HostName),
+    PowerOn(&'a HostName),
+
+    /// A command line as a person has typed it.
+    AsTyped(&'a str),
+}
+
+impl<'a> OwnCommand<'a> {
+    /// The whole failover of a dead host, with the placeholder as its reason.
+    pub(crate) fn failover_fleet(host: &'a HostName) -> OwnCommand<'a> {
+        OwnCommand::FailoverAll {
+            host,
+            dead: &[],
+            except: &[],
+            fleet: true,
+            reason: None,
+        }
+    }
+
+    /// `failover DOMU` without `--dead`, and with the placeholder as its reason.
+    pub(crate) fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
+        OwnCommand::Failover {
+            domu,
+            dead: &[],
+            reason: None,
+        }
+    }
+}
+
+impl fmt::Display for OwnCommand<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::Disks => write!(f, "xen-migrate disk"),
+            OwnCommand::MoveDisk { name, from, to } => {
+                write!(f, "xen-migrate disk move {name} --from {from}")?;
+                write_each(f, "--to", to.as_slice())
+            }
+            OwnCommand::GrowDisk(name, size) => {
+                write!(f, "xen-migrate disk grow {name} --size {}", size.exactly())
+            }
+            OwnCommand::RebuildDisk(name, host) => {
+                write!(f, "xen-migrate disk rebuild {name} --on {host}")
+            }
+            OwnCommand::CancelDiskJob(name) => write!(f, "xen-migrate disk cancel {name}"),
+            OwnCommand::RemoveDisk(name) => write!(f, "xen-migrate disk remove {name}"),
+            OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
+            OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
+            OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),
+            OwnCommand::ReplaceConfig(domu) => {
+                write!(f, "xen-migrate check {domu} --replace-config")
+            }
+            OwnCommand::AsTyped(line) => f.write_str(line),
+            OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
+            OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
+            OwnCommand::StartAsAtBoot(domu) => write!(f, "xen-drbd-auto start {domu}"),
+            OwnCommand::Autostart(verb) => write!(f, "xen-drbd-auto {verb}"),
+            OwnCommand::Status => write!(f, "xen-migrate status"),
+            OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
+            OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
+            OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
+            OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
+            OwnCommand::PrintKeyLines => write!(f, "xen-migrate setup ALL --print"),
+            OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
+            OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),
+            OwnCommand::Power(host) => write!(f, "xen-migrate power {host}"),
+            OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
+            OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),
+            OwnCommand::MigrateAll => write!(f, "xen-migrate migrate ALL"),
+            OwnCommand::ReverseAll => write!(f, "xen-migrate reverse ALL"),
+            OwnCommand::ReverseEvacuated => write!(f, "xen-migrate reverse ALL --evacuated"),
+            OwnCommand::ReplaceBlockDrbd => write!(f, "xen-drbd replace-block-drbd"),
+            OwnCommand::Start(domu) => write!(f, "xen-migrate start {domu}"),
+            OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
+            OwnCommand::Restart(domu) => write!(f, "xen-migrate restart {domu}"),
+            OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
+            OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
+            OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
+            OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
+            OwnCommand::Migrate { domu, to } => write!(f, "xen-migrate migrate {domu} {to}"),
+            OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
+            OwnCommand::Failover { domu, dead, reason } => {
+                write!(f, "xen-migrate failover {domu}")?;
+                write_each(f, "--dead", dead)?;
+                write_reason(f, *reason)
+            }
+            OwnCommand::FailoverAll {
+                host,
+                dead,
+                except,
+                fleet,
+                reason,
+            } => {
+                write!(f, "xen-migrate failover ALL --host {host}")?;
+                if *fleet {
+                    f.write_str(" --fleet")?;
+                }
+                write_each(f, "--dead", dead)?;
+                write_each(f, "--except", except)?;
+                write_reason(f, *reason)
+            }
+            OwnCommand::FailoverByPower(host) => {
+                write!(
+                    f,
+                    "xen-migrate failover ALL --host {host} --fleet --power-off"
+                )
+            }
+            OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
+            OwnCommand::BeginClusterMaintenance => {
+                write!(
+                    f,
+                    "xen-migrate maintenance --cluster --for 1h --reason reboot"
+                )
+            }
+            OwnCommand::EndClusterMaintenance => {
+                write!(f, "xen-migrate maintenance --cluster --end")
+            }
+            OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
+            OwnCommand::NotDead(host) => {
+                write!(f, "xen-migrate failover ALL --host {host} --not-dead")
+            }
+        }
+    }
+}
+
+fn write_each(
+    f: &mut fmt::Formatter<'_>,
+    option: &str,
+    values: &[impl fmt::Display],
+) -> fmt::Result {
+    for value in values {
+        write!(f, " {option} {value}")?;
+    }
+    Ok(())
+}
+
+fn write_reason(f: &mut fmt::Formatter<'_>, reason: Option<&str>) -> fmt::Result {
+    match reason {
+        Some(reason) => write!(f, " --reason {reason}"),
+        None => write!(f, " --reason '{REASON_PLACEHOLDER}'"),
+    }
+}

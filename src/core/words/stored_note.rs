@@ -1,0 +1,297 @@
+//! The forms in which a [`Message`] and a [`Note`] are stored, and sent to another host.
+//!
+//! A message consists of parts: sentences that can be translated, commands, and plain text. A note
+//! is a message with advice. Each is stored twice:
+//!
+//! * As English text, which is all that older releases read. `as_lines` and `from_text` are the
+//!   helpers for serde.
+//! * As its parts, under a key that those releases ignore, so that a newer reader can translate it
+//!   and tell the advice apart. See [`StoredMessage`] and [`StoredNote`].
+
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::{Message, MessagePart};
+use crate::core::words::names::HostName;
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// For `#[serde(with)]`: a note as older releases have it in the boot state. That is one text,
+/// with each advice on an indented line.
+pub(crate) mod as_lines {
+    use crate::core::words::advice::{Advice, Note};
+    use crate::core::words::message::{Message, ToMessage};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(note: &Note, serializer: S) -> Result<S::Ok, S::Error> {
+        note.to_message().serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Note, D::Error> {
+        String::deserialize(deserializer).map(|text| parse(&text))
+    }
+
+    pub(super) fn parse(text: &str) -> Note {
+        let mut lines = text.split("\n  ").map(Message::of_older_release);
+        Note::new(lines.next().unwrap_or_default(), lines.map(Advice::Do))
+    }
+}
+
+/// For `#[serde(with)]`: messages as 0.5.0 has them in the record of a fence.
+pub(crate) mod as_paragraphs {
+    use crate::core::words::message::Message;
+    use crate::msg;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Paragraph {
+        text: String,
+        command: Option<String>,
+    }
+
+    pub(crate) fn serialize<S: Serializer>(
+        messages: &[Message],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(messages.iter().map(|message| Paragraph {
+            text: message.english(),
+            command: None,
+        }))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<Message>, D::Error> {
+        let mut messages = Vec::new();
+        for Paragraph { text, command } in Vec::deserialize(deserializer)? {
+            messages.push(match command {
+                Some(command) => msg!("{}: {}", text, Message::command(command)),
+                None => Message::plain(text),
+            });
+        }
+        Ok(messages)
+    }
+}
+
+/// For `#[serde(deserialize_with)]`: a message as older releases have it in the boot state.
+pub(crate) fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
+    String::deserialize(deserializer).map(Message::of_older_release)
+}
+
+/// The parts of a message.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredMessage(Vec<StoredPart>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum StoredPart {
+    Plain(String),
+    Command {
+        command: String,
+    },
+    /// The sentence is stored in English, so a release without a translation can still show it.
+    Sentence {
+        sentence: String,
+        values: Vec<StoredMessage>,
+    },
+    /// Text that an older release has written without parts.
+    OfOlderRelease {
+        english: String,
+    },
+    /// A kind that a later release has added. It must not make the whole answer unreadable.
+    Unknown(serde_json::Value),
+}
+
+impl StoredMessage {
+    pub(crate) fn of(message: &Message) -> StoredMessage {
+        StoredMessage(message.parts().iter().map(StoredPart::of).collect())
+    }
+
+    pub(crate) fn to_message(&self) -> Message {
+        Message::of_parts(self.0.iter().map(StoredPart::to_part).collect())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl StoredPart {
+    fn of(part: &MessagePart) -> StoredPart {
+        match part {
+            MessagePart::Plain(text) => StoredPart::Plain(text.clone()),
+            MessagePart::Command(command) => StoredPart::Command {
+                command: command.clone(),
+            },
+            MessagePart::Sentence(sentence, values) => StoredPart::Sentence {
+                sentence: sentence.to_string(),
+                values: values.iter().map(StoredMessage::of).collect(),
+            },
+            MessagePart::OfOlderRelease(english) => StoredPart::OfOlderRelease {
+                english: english.clone(),
+            },
+        }
+    }
+
+    fn to_part(&self) -> MessagePart {
+        match self {
+            StoredPart::Plain(text) => MessagePart::Plain(text.clone()),
+            StoredPart::Command { command } => MessagePart::Command(command.clone()),
+            StoredPart::Sentence { sentence, values } => {
+                let values = values.iter().map(StoredMessage::to_message).collect();
+                MessagePart::Sentence(sentence.clone().into(), values)
+            }
+            StoredPart::OfOlderRelease { english } => MessagePart::OfOlderRelease(english.clone()),
+            StoredPart::Unknown(value) => MessagePart::Plain(value.to_string()),
+        }
+    }
+}
+
+/// The parts of a note.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredNote {
+    what: StoredMessage,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    advice: Vec<StoredAdvice>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredAdvice {
+    /// `fix`, `see`, `if`, `then` or `do`. A later release may have more, so this is no enum.
+    kind: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    command: String,
+    /// The condition of `if`, or the sentence of `do`.
+    #[serde(skip_serializing_if = "StoredMessage::is_empty")]
+    text: StoredMessage,
+    /// The host on which the advice is to be followed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host: Option<HostName>,
+}
+
+impl StoredNote {
+    pub(crate) fn of(note: &Note) -> StoredNote {
+        StoredNote {
+            what: StoredMessage::of(&note.what),
+            advice: note.advice.iter().map(StoredAdvice::of).collect(),
+        }
+    }
+
+    pub(crate) fn to_note(&self) -> Note {
+        Note::new(
+            self.what.to_message(),
+            self.advice.iter().filter_map(StoredAdvice::to_advice),
+        )
+    }
+}
+
+impl StoredAdvice {
+    fn of(advice: &Advice) -> StoredAdvice {
+        let (kind, text) = match advice {
+            Advice::Fix(_) => ("fix", None),
+            Advice::See(_) => ("see", None),
+            Advice::If(condition, _) => ("if", Some(condition)),
+            Advice::Then(_) => ("then", None),
+            Advice::Do(sentence) => ("do", Some(sentence)),
+            Advice::On(host, advice) => {
+                return StoredAdvice {
+                    host: Some(host.clone()),
+                    ..StoredAdvice::of(advice)
+                };
+            }
+        };
+        StoredAdvice {
+            kind: kind.to_string(),
+            command: advice.command().unwrap_or_default().to_string(),
+            text: text.map(StoredMessage::of).unwrap_or_default(),
+            host: None,
+        }
+    }
+
+    /// `None` for a kind that this release does not know.
+    fn to_advice(&self) -> Option<Advice> {
+        let (command, text) = (self.command.clone(), self.text.to_message());
+        let advice = match self.kind.as_str() {
+            "fix" => Advice::Fix(command),
+            "see" => Advice::See(command),
+            "if" => Advice::If(text, command),
+            "then" => Advice::Then(command),
+            "do" => Advice::Do(text),
+            _ => return None,
+        };
+        Some(match &self.host {
+            Some(host) => advice.on(host),
+            None => advice,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::property;
+    use crate::core::start::Decision;
+    use crate::core::words::message::ToMessage;
+    use crate::msg;
+
+    #[test]
+    fn the_diary_has_one_text_and_keeps_its_advice_apart() {
+        let up = Advice::Fix("drbdadm up web".to_string());
+        let note = Note::new(msg!("DRBD {} is down", "web"), [up]);
+        let json = serde_json::to_string(&Decision::Wait(note.clone())).unwrap();
+        let expected =
+            r#"{"decision":"wait","evidence":"DRBD web is down\n  Fix: drbdadm up web"}"#;
+        assert_eq!(json, expected);
+        let read = serde_json::from_str::<Decision>(&json).unwrap().evidence();
+        assert_eq!(read.what, note.what);
+        assert_eq!(read, note);
+    }
+
+    #[test]
+    fn any_stored_text_is_written_back_unchanged() {
+        use proptest::prelude::*;
+        let letters = prop::collection::vec(prop::sample::select(&['a', ' ', '\n'][..]), 0..12);
+        property::check(200, letters, |letters| {
+            let text = String::from_iter(letters);
+            assert_eq!(as_lines::parse(&text).to_message().english(), text);
+        });
+    }
+
+    #[test]
+    fn each_kind_of_part_is_read_back_as_it_was() {
+        let inner = msg!("DRBD {} is down", "web");
+        let older = Message::of_older_release("as it was");
+        let message = msg!("{}: {} ({})", inner, Message::command("xl list"), older);
+        let json = serde_json::to_string(&StoredMessage::of(&message)).unwrap();
+        let read = serde_json::from_str::<StoredMessage>(&json).unwrap();
+        assert_eq!(read.to_message(), message);
+        assert_eq!(
+            serde_json::to_string(&StoredMessage::of(&read.to_message())).unwrap(),
+            json
+        );
+        let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],[{"english":"as it was"}]]}]"#;
+        assert_eq!(json, expected);
+    }
+
+    #[test]
+    fn a_part_of_a_later_release_is_shown_as_it_was_sent() {
+        let read: StoredMessage = serde_json::from_str(r#"["no ",{"size":7}]"#).unwrap();
+        assert_eq!(read.to_message().english(), r#"no {"size":7}"#);
+    }
+
+    #[test]
+    fn each_kind_of_advice_reaches_another_host_as_it_was() {
+        let command = || "drbdadm up web".to_string();
+        let advice = vec![
+            Advice::Fix(command()),
+            Advice::See(command()).on(&"beta".parse().unwrap()),
+            Advice::If(Message::plain("it is so"), command()),
+            Advice::Then(command()),
+            Advice::Do(Message::plain("Do that.")),
+        ];
+        let note = Note::new(Message::plain("what"), advice.clone());
+        let json = serde_json::to_string(&StoredNote::of(&note)).unwrap();
+        let read: StoredNote = serde_json::from_str(&json).unwrap();
+        assert_eq!(read.to_note().advice, advice);
+    }
+}
