@@ -244,18 +244,14 @@ pub(super) fn problems<'a>(
         let current_list = None;
         let lost_entries = fleet.lost_entries_problem(inventory, current_list);
         // The host of an old copy knows best what is on it.
-        let repeated = inventory.old_copy_problems(|record| {
+        let own = inventory.problems_among(&fleet.inventories(), |record| {
             let there = fleet
                 .inventory_of(&record.host)
                 .filter(|it| is_selected(&it.host, only));
             let mut own = there.into_iter().flat_map(|it| &it.former_replicas);
-            own.any(|it| it.is_old_copy(&record.resource, &record.host))
+            !own.any(|it| it.is_old_copy(&record.resource, &record.host))
         });
-        let own = inventory.problems_among(&fleet.inventories());
         for problem in own.iter().chain(&lost_entries) {
-            if repeated.iter().any(|it| it.fix == problem.fix) {
-                continue;
-            }
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {

@@ -1,6 +1,6 @@
 //! Whether a member has what `setup ALL --cluster` would install today, and whether that works.
 
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::HostName;
 use crate::msg;
@@ -30,8 +30,9 @@ pub struct QdeviceReport {
 }
 
 impl Installation {
-    pub(crate) fn problems(&self) -> Vec<Note> {
-        let mended_by_setup = |what| Note::new(what, [OwnCommand::SetupCluster.as_fix()]);
+    /// `setup` is the advice to run the set-up again.
+    pub(crate) fn problems(&self, setup: &Advice) -> Vec<Note> {
+        let mended_by_setup = |what| Note::new(what, [setup.clone()]);
         let mut notes = Vec::new();
         if self.has_stray_sbd {
             notes.push(mended_by_setup(msg!(

@@ -46,14 +46,6 @@ impl Fleet {
         let mut add = |subject: Subject, mut note: Note| {
             for advice in &mut note.advice {
                 *advice = advice.as_seen_from(&self.here.host);
-                let is_setup = advice.command() == OwnCommand::SetupCluster.as_fix().command();
-                if is_setup && let Some(host) = self.member_with_only_old_copies() {
-                    *advice = advice.clone().when(msg!("{} has no old copies left", host));
-                } else if is_setup && self.has_too_few_hosts_for_watchdogs() {
-                    *advice = Advice::give_up_watchdogs();
-                } else if *advice == OwnCommand::SetupCluster.as_fix() {
-                    *advice = self.once_all_answer(advice.clone());
-                }
             }
             problems.push(Diagnostic::new(subject, Severity::Warning, note));
         };
@@ -66,7 +58,10 @@ impl Fleet {
             }
         }
         for (host, report) in self.cluster_reports() {
-            for note in report.installation.problems() {
+            for note in report
+                .installation
+                .problems(&self.cluster_setup_advice(None))
+            {
                 add(host.into(), note);
             }
         }
@@ -79,6 +74,20 @@ impl Fleet {
             add(subject, note);
         }
         problems
+    }
+
+    /// The advice to run the set-up again, which is right if `condition` holds.
+    pub(super) fn cluster_setup_advice(&self, condition: Option<Message>) -> Advice {
+        let setup = OwnCommand::SetupCluster;
+        if let Some(host) = self.member_with_only_old_copies() {
+            setup.as_fix_if(condition.unwrap_or_else(|| msg!("{} has no old copies left", host)))
+        } else if self.has_too_few_hosts_for_watchdogs() {
+            Advice::give_up_watchdogs()
+        } else if let Some(condition) = condition {
+            setup.as_fix_if(condition)
+        } else {
+            self.once_all_answer(setup.as_fix())
+        }
     }
 
     /// A set-up can neither keep such a host in the cluster, nor retire it.
@@ -148,7 +157,7 @@ impl Fleet {
                 // A set-up was interrupted after it had taken the host out of corosync.conf.
                 let mut reports = self.cluster_reports().into_iter();
                 let is_dropped = reports.any(|(_, it)| !has_host(&it.members, name));
-                let advice = is_dropped.then(|| OwnCommand::SetupCluster.as_fix());
+                let advice = is_dropped.then(|| self.cluster_setup_advice(None));
                 problems.push((Subject::Cluster, Note::new(what, advice)));
             }
         }
@@ -204,7 +213,7 @@ impl Fleet {
         {
             let what =
                 msg!("its fencing is disabled or its resource is missing, so nothing fails over");
-            notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+            notes.push(Note::new(what, [self.cluster_setup_advice(None)]));
         }
         // Each host counts the votes by its own file, as an interrupted set-up has left it.
         let mut members = reports.iter().flat_map(|(_, it)| &it.members);
@@ -215,7 +224,7 @@ impl Fleet {
         };
         if let Some(host) = members.find(is_disputed) {
             let what = msg!("only some hosts have {} in corosync.conf", host);
-            notes.push(Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+            notes.push(Note::new(what, [self.cluster_setup_advice(None)]));
         }
         let unprotected_hosts = self.members_where(|report| !report.unprotected.is_empty());
         if !unprotected_hosts.is_empty() {
@@ -243,7 +252,7 @@ impl Fleet {
                 .iter()
                 .any(|it| !it.has_no_disk_at_all());
             let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
-            return has_disks.then(|| Note::new(what, [OwnCommand::SetupCluster.as_fix()]));
+            return has_disks.then(|| Note::new(what, [self.cluster_setup_advice(None)]));
         };
         if self.cluster_maintenance().is_some() {
             return None;

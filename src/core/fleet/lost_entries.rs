@@ -57,7 +57,7 @@ impl Fleet {
             "no longer has the entries of its domUs: {}",
             join(lost, ", ")
         );
-        Some(HostProblem::new(what, Some(OwnCommand::InitWrite.as_fix())))
+        Some(HostProblem::of_lost_files(what))
     }
 
     /// The note that `home_name` has lost its entry of this domU, if it has. That explains why a

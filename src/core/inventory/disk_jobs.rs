@@ -1,9 +1,11 @@
 //! What `status` says of the unfinished jobs of `disk`. A host knows only that it has one. The
 //! others may show that it was cancelled, or that another problem has to be mended first.
 
-use super::{HostProblem, Inventory};
+use super::problem::replace_kind;
+use super::{HostProblem, Inventory, ProblemKind};
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
+use crate::core::stored::former_replica::FormerReplica;
 use crate::core::words::advice::Advice;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
@@ -94,12 +96,11 @@ impl Inventory {
 
     fn has_written_old_copy(&self, name: &ResourceName) -> bool {
         let mut records = self.former_replicas.iter();
-        let Some(own) = records.find(|it| it.is_old_copy(name, &self.host)) else {
-            return false;
-        };
-        self.problems
-            .iter()
-            .any(|it| it.advice() == Some(own.cleanup_with_loss()))
+        records.any(|it| it.is_old_copy(name, &self.host))
+            && self
+                .problems
+                .iter()
+                .any(|it| it.is_written_old_copy_of(name))
     }
 
     /// One for each command, and one for each cancelled job. `hosts` are all that have answered.
@@ -113,7 +114,11 @@ impl Inventory {
                     job.resource
                 );
                 let cancel = Advice::repeat_cancel(&job.resource);
-                problems.push(HostProblem::new(what, Some(cancel)));
+                problems.push(HostProblem::of_kind(
+                    ProblemKind::DiskJob,
+                    what,
+                    Some(cancel),
+                ));
             } else {
                 jobs.push(job);
             }
@@ -126,21 +131,23 @@ impl Inventory {
             let needs_cancel = all_jobs.any(|it| it.command == *command && it.is_cancelled(hosts));
             let can_go_on = !needs_cancel && !its_jobs.any(|job| job.is_held_up(hosts));
             let advice = Advice::If(msg!("it was interrupted"), command.clone());
-            problems.push(HostProblem::new(what, can_go_on.then_some(advice)));
+            let advice = can_go_on.then_some(advice);
+            problems.push(HostProblem::of_kind(ProblemKind::DiskJob, what, advice));
         }
         problems
     }
 
-    /// The problems that the host has sent, with those of its jobs as all `hosts` show them.
-    pub(crate) fn problems_among(&self, hosts: &[&Inventory]) -> Vec<HostProblem> {
+    /// The problems that the host has sent, with those of its jobs as all `hosts` show them, and
+    /// only those old copies on other hosts that `count`.
+    pub(crate) fn problems_among(
+        &self,
+        hosts: &[&Inventory],
+        count: impl Fn(&FormerReplica) -> bool,
+    ) -> Vec<HostProblem> {
         let mut problems = self.problems.clone();
-        let alone = self.disk_job_problems(&[]);
-        let is_of_job =
-            |problem: &HostProblem| alone.iter().any(|it| it.advice() == problem.advice());
-        if let Some(position) = problems.iter().position(is_of_job) {
-            problems.retain(|it| !is_of_job(it));
-            problems.splice(position..position, self.disk_job_problems(hosts));
-        }
+        let (jobs, old_copies) = (self.disk_job_problems(hosts), self.old_copy_problems(count));
+        replace_kind(&mut problems, ProblemKind::DiskJob, jobs);
+        replace_kind(&mut problems, ProblemKind::OldCopyElsewhere, old_copies);
         problems
     }
 }

@@ -16,10 +16,12 @@ mod links;
 mod merge;
 mod moved_disks;
 pub mod notifier;
+mod problem;
 pub mod xendomains;
 
 pub use disk_jobs::UnfinishedDisk;
 pub(crate) use links::hosts_that_may_have_domus;
+pub use problem::{HostProblem, ProblemKind};
 
 use crate::core::cluster::ClusterReport;
 use crate::core::domu_config::BOOT_FOLDER;
@@ -37,16 +39,13 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::ReceivedLists;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::LastPrimaries;
-use crate::core::stored::notes::{AbandonedData, StopMark, Takeover};
+use crate::core::stored::notes::{StopMark, Takeover};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::stored::status_file::{Moment, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::{Domain, Toolstack};
-use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -210,24 +209,6 @@ pub struct Inventory {
     /// The facts for `check`. `None`: they were not asked for.
     #[serde(default)]
     pub health: Option<Box<Health>>,
-}
-
-/// A problem of a host that belongs to none of its domUs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HostProblem {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resource: Option<ResourceName>,
-    pub what: Message,
-    /// The command that solves it, typed on that host.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fix: Option<String>,
-    /// The condition under which `fix` helps.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub condition: Option<Message>,
-    /// Whether a domU may be down because of the problem.
-    #[serde(rename = "critical")]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_critical: bool,
 }
 
 /// A running domain for which this program does nothing.
@@ -417,63 +398,6 @@ pub struct AfterSplitBrain {
     /// `after-sb-0pri`, `after-sb-1pri` or `after-sb-2pri`.
     pub option: String,
     pub policy: String,
-}
-
-impl HostProblem {
-    /// A problem that concerns no resource, and for which no domU is down.
-    pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
-        HostProblem {
-            resource: None,
-            what,
-            fix: advice.as_ref().and_then(Advice::command).map(String::from),
-            condition: match advice {
-                Some(Advice::If(condition, _)) => Some(condition),
-                _ => None,
-            },
-            is_critical: false,
-        }
-    }
-
-    /// The problem of a domU that was started in a login session. `start` takes its processes out
-    /// of that session.
-    pub(crate) fn of_login_session(domu: &DomuName) -> HostProblem {
-        let what = msg!(
-            "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
-            domu
-        );
-        HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
-    }
-
-    /// The problem of a host that has this record about itself. `abandoned` is what its failovers
-    /// have left behind on other hosts.
-    pub(crate) fn of_old_copy(record: &FormerReplica, abandoned: &[AbandonedData]) -> HostProblem {
-        let mut note = record.note();
-        if abandoned
-            .iter()
-            .any(|it| it.resource == record.resource && has_host(&record.now_on, &it.host))
-        {
-            note.what = msg!(
-                "{}; a failover has written to it, and the others lack those writes",
-                note.what
-            );
-            note.advice = vec![record.cleanup_with_loss()];
-        }
-        HostProblem::new(note.what, note.advice.pop())
-    }
-
-    /// Whether the host lacks files that `init` gets back from the others.
-    pub(crate) fn is_fixed_by_init(&self) -> bool {
-        self.fix == Some(OwnCommand::InitWrite.to_string())
-    }
-
-    /// The advice, as it is typed on the host that has the problem.
-    pub(crate) fn advice(&self) -> Option<Advice> {
-        let command = self.fix.clone()?;
-        Some(match &self.condition {
-            Some(condition) => Advice::If(condition.clone(), command),
-            None => Advice::Fix(command),
-        })
-    }
 }
 
 impl ConfigSummary {

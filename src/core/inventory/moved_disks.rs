@@ -1,7 +1,7 @@
 //! What `disk move` means for the inventory of a host: old copies that do not count any more, and
 //! moves that are only half done.
 
-use super::{ConfigSummary, HostProblem, Inventory, domu_of};
+use super::{ConfigSummary, HostProblem, Inventory, ProblemKind, domu_of};
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, ResourceConfig, Role};
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
@@ -127,7 +127,8 @@ impl Inventory {
                 && let Some(news) = self.news_of(record)
             {
                 let cleanup = record.cleanup().as_fix_if(msg!("{} is up", record.host));
-                problems.push(HostProblem::new(
+                problems.push(HostProblem::of_kind(
+                    ProblemKind::OldCopyElsewhere,
                     record.describe(&news.now_on),
                     Some(cleanup),
                 ));

@@ -8,7 +8,6 @@ use crate::core::inventory::HostProblem;
 use crate::core::stored::domu_list::{DomuList, ListReceipt};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -113,10 +112,8 @@ impl OwnList {
                 DeliveryResult::Received(receipt) => add_problems(&mut problems, host, receipt),
                 DeliveryResult::Failed(why) => {
                     let what = msg!("cannot send the list of domUs to {}: {}", host, why);
-                    problems.push(HostProblem {
-                        condition: Some(msg!("{} is reachable again", host)),
-                        ..problem(what, Some(OwnCommand::CheckSync))
-                    });
+                    let sync = OwnCommand::CheckSync.as_fix_if(msg!("{} is reachable again", host));
+                    problems.push(HostProblem::new(what, Some(sync)));
                 }
                 DeliveryResult::TakesNoList | DeliveryResult::NoStandby => {}
             }
@@ -140,16 +137,14 @@ pub(crate) fn problem_of_lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Opt
         "these domUs no longer start at boot, because their configs were lost: {}",
         join(domus, ", ")
     );
-    (!domus.is_empty()).then(|| problem(what, Some(OwnCommand::InitWrite)))
+    (!domus.is_empty()).then(|| HostProblem::of_lost_files(what))
 }
 
 /// The problem of a timer that cannot even derive or save the list.
 pub(crate) fn timer_problem(why: &str) -> HostProblem {
     let what = msg!("cannot send the list of domUs: {}", why);
-    HostProblem {
-        condition: Some(msg!("that is resolved")),
-        ..problem(what, Some(OwnCommand::CheckSync))
-    }
+    let sync = OwnCommand::CheckSync.as_fix_if(msg!("that is resolved"));
+    HostProblem::new(what, Some(sync))
 }
 
 /// Adds the problems in a standby's receipt: domUs that the list lacks, newer configs there, and
@@ -162,7 +157,7 @@ fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &List
             host,
             domus
         );
-        problems.push(problem(what, Some(OwnCommand::InitWrite)));
+        problems.push(HostProblem::of_lost_files(what));
     }
     for domu in &receipt.domus_with_newer_config {
         let what = msg!(
@@ -170,20 +165,10 @@ fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &List
             host,
             domu
         );
-        problems.push(problem(what, Some(OwnCommand::InitWrite)));
+        problems.push(HostProblem::of_lost_files(what));
     }
     for (domu, why) in &receipt.refused {
         let what = msg!("{} cannot take over {}: {}", host, domu, why);
-        problems.push(problem(what, None));
-    }
-}
-
-fn problem(what: Message, fix: Option<OwnCommand<'_>>) -> HostProblem {
-    HostProblem {
-        resource: None,
-        what,
-        fix: fix.map(|command| command.to_string()),
-        condition: None,
-        is_critical: false,
+        problems.push(HostProblem::new(what, None));
     }
 }

@@ -124,15 +124,13 @@ fn unread_generation_problems(host_state: &HostState, replicas: &[Replica]) -> V
     let mut problems = Vec::new();
     for replica in replicas {
         if replica.data_generation.is_none() && host_state.drbd.needs_data_generation(replica) {
+            let what = msg!(
+                "cannot read the data generation of DRBD {}",
+                replica.resource
+            );
             problems.push(HostProblem {
                 resource: Some(replica.resource.clone()),
-                what: msg!(
-                    "cannot read the data generation of DRBD {}",
-                    replica.resource
-                ),
-                fix: None,
-                condition: None,
-                is_critical: false,
+                ..HostProblem::new(what, None)
             });
         }
     }

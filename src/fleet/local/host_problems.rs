@@ -25,10 +25,7 @@ impl LocalStatus {
         for stray in self.stray_replica_problems(system) {
             problems.push(HostProblem {
                 resource: Some(stray.resource),
-                what: stray.what,
-                fix: Some(OwnCommand::RecoverAll.to_string()),
-                condition: None,
-                is_critical: false,
+                ..HostProblem::new(stray.what, Some(OwnCommand::RecoverAll.as_fix()))
             });
         }
         let only_domus = None;

@@ -1,0 +1,213 @@
+//! The problems of a host that belong to none of its domUs. Code tells them apart by their
+//! [`ProblemKind`], so their words are free to change.
+
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::notes::AbandonedData;
+use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName, has_host};
+use crate::msg;
+use serde::{Deserialize, Serialize};
+
+/// A problem of a host that belongs to none of its domUs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostProblem {
+    /// Releases before 0.8.0 send none, so read it with [`HostProblem::kind`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<ProblemKind>,
+    /// The resource of a [`ProblemKind::WrittenOldCopy`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_copy: Option<ResourceName>,
+    /// The problem is left out if a domU on this resource is reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource: Option<ResourceName>,
+    pub what: Message,
+    /// The command that solves it, typed on that host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix: Option<String>,
+    /// The condition under which `fix` helps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Message>,
+    /// Whether a domU may be down because of the problem.
+    #[serde(rename = "critical")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_critical: bool,
+}
+
+/// The problems that are more than printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProblemKind {
+    /// The host lacks files that `init` gets back from the others.
+    LostFiles,
+    /// A job of `disk` is not finished.
+    DiskJob,
+    /// Another host still has a replica that `disk move` has replaced.
+    OldCopyElsewhere,
+    /// This host has such a replica, and a failover has written to it.
+    WrittenOldCopy,
+    /// Also a kind of a later release.
+    #[serde(other)]
+    Other,
+}
+
+impl HostProblem {
+    /// A problem that concerns no resource, and for which no domU is down.
+    pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
+        HostProblem {
+            kind: Some(ProblemKind::Other),
+            old_copy: None,
+            resource: None,
+            what,
+            fix: advice.as_ref().and_then(Advice::command).map(String::from),
+            condition: match advice {
+                Some(Advice::If(condition, _)) => Some(condition),
+                _ => None,
+            },
+            is_critical: false,
+        }
+    }
+
+    pub(crate) fn of_kind(kind: ProblemKind, what: Message, advice: Option<Advice>) -> HostProblem {
+        HostProblem {
+            kind: Some(kind),
+            ..HostProblem::new(what, advice)
+        }
+    }
+
+    pub(crate) fn of_lost_files(what: Message) -> HostProblem {
+        let init = OwnCommand::InitWrite.as_fix();
+        HostProblem::of_kind(ProblemKind::LostFiles, what, Some(init))
+    }
+
+    /// The problem of a domU that was started in a login session. `start` takes its processes out
+    /// of that session.
+    pub(crate) fn of_login_session(domu: &DomuName) -> HostProblem {
+        let what = msg!(
+            "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
+            domu
+        );
+        HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
+    }
+
+    /// The problem of a host that has this record about itself. `abandoned` is what its failovers
+    /// have left behind on other hosts.
+    pub(crate) fn of_old_copy(record: &FormerReplica, abandoned: &[AbandonedData]) -> HostProblem {
+        let mut note = record.note();
+        let is_written = abandoned
+            .iter()
+            .any(|it| it.resource == record.resource && has_host(&record.now_on, &it.host));
+        if !is_written {
+            return HostProblem::new(note.what, note.advice.pop());
+        }
+        let what = msg!(
+            "{}; a failover has written to it, and the others lack those writes",
+            note.what
+        );
+        let cleanup = Some(record.cleanup_with_loss());
+        HostProblem {
+            old_copy: Some(record.resource.clone()),
+            ..HostProblem::of_kind(ProblemKind::WrittenOldCopy, what, cleanup)
+        }
+    }
+
+    pub(crate) fn kind(&self) -> ProblemKind {
+        self.kind.unwrap_or_else(|| self.kind_in_older_release())
+    }
+
+    /// A missing kind does not make a problem harmless. These are the words of the releases before
+    /// 0.8.0, and must not follow ours.
+    fn kind_in_older_release(&self) -> ProblemKind {
+        let fix = self.fix.as_deref().unwrap_or_default();
+        let condition = self.condition.clone().unwrap_or_default().english();
+        let is_move = fix.starts_with("xen-migrate disk move ");
+        if fix == "xen-migrate init --write" {
+            ProblemKind::LostFiles
+        } else if condition == "it was interrupted" {
+            ProblemKind::DiskJob
+        } else if is_move && condition.ends_with(" is up") {
+            ProblemKind::OldCopyElsewhere
+        } else if is_move && fix.ends_with(" --accept-old-data") {
+            ProblemKind::WrittenOldCopy
+        } else {
+            ProblemKind::Other
+        }
+    }
+
+    pub(crate) fn is_fixed_by_init(&self) -> bool {
+        self.kind() == ProblemKind::LostFiles
+    }
+
+    /// An older release does not say which of its old copies it means, so it may be any.
+    pub(super) fn is_written_old_copy_of(&self, name: &ResourceName) -> bool {
+        self.kind() == ProblemKind::WrittenOldCopy
+            && self.old_copy.as_ref().is_none_or(|it| it == name)
+    }
+
+    /// The advice, as it is typed on the host that has the problem.
+    pub(crate) fn advice(&self) -> Option<Advice> {
+        let command = self.fix.clone()?;
+        Some(match &self.condition {
+            Some(condition) => Advice::If(condition.clone(), command),
+            None => Advice::Fix(command),
+        })
+    }
+}
+
+/// Puts `new` in the place of the problems of this kind, if there are any.
+pub(super) fn replace_kind(
+    problems: &mut Vec<HostProblem>,
+    kind: ProblemKind,
+    new: Vec<HostProblem>,
+) {
+    if let Some(position) = problems.iter().position(|it| it.kind() == kind) {
+        problems.retain(|it| it.kind() != kind);
+        problems.splice(position..position, new);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn read(sent: Value) -> HostProblem {
+        serde_json::from_value(sent).unwrap()
+    }
+
+    #[test]
+    fn the_kind_counts_and_the_words_do_not() {
+        let init = "xen-migrate init --write";
+        for (kind, expected) in [
+            ("disk-job", ProblemKind::DiskJob),
+            ("other", ProblemKind::Other),
+            ("of-a-later-release", ProblemKind::Other),
+        ] {
+            let problem = read(json!({"what": "", "fix": init, "kind": kind}));
+            assert_eq!(problem.kind(), expected);
+        }
+    }
+
+    #[test]
+    fn a_problem_of_an_older_release_keeps_its_meaning() {
+        let cleanup = "xen-migrate disk move web --from a";
+        let with_loss = "xen-migrate disk move web --from a --accept-old-data";
+        for (fix, condition, expected) in [
+            ("xen-migrate init --write", None, ProblemKind::LostFiles),
+            (with_loss, Some("it was interrupted"), ProblemKind::DiskJob),
+            (cleanup, Some("a is up"), ProblemKind::OldCopyElsewhere),
+            (cleanup, Some("you no longer need it"), ProblemKind::Other),
+            (
+                with_loss,
+                Some("what only a has may be lost"),
+                ProblemKind::WrittenOldCopy,
+            ),
+        ] {
+            let problem = read(json!({"what": "", "fix": fix, "condition": condition}));
+            assert_eq!(problem.kind(), expected);
+            let is_written = problem.is_written_old_copy_of(&"web".parse().unwrap());
+            assert_eq!(is_written, expected == ProblemKind::WrittenOldCopy);
+        }
+    }
+}
