@@ -5,7 +5,7 @@ use crate::core::config::migrate_tab;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::names::DomuName;
-use crate::core::words::xen::{Domain, is_stub_domain};
+use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
@@ -41,7 +41,7 @@ impl RemainingDomain {
     }
 }
 
-/// All domains but Dom0, stub domains, those being destroyed, the old domains that a migration
+/// All domains but Dom0, service domains, those being destroyed, the old domains that a migration
 /// leaves, and `except`.
 pub(super) fn remaining_domains(
     system: &dyn System,
@@ -55,18 +55,8 @@ pub(super) fn remaining_domains(
     known_domus.extend(host_state.domus_of_other_homes(system));
     let mut found: Vec<RemainingDomain> = Vec::new();
     for domain in &host_state.domains {
-        let is_dom0 = domain.id == 0;
-        // `xl list` shows `(null)` for a domain without a name, such as one that is torn down.
-        let is_being_destroyed = domain.state.dying || domain.name == "(null)";
-        if is_dom0 || is_being_destroyed {
-            continue;
-        }
-        let Some(remaining) = classify_domain(domain, state_entries, &known_domus) else {
-            continue;
-        };
-        // A domU that `migrate ALL` includes is no stub domain, whatever it is called.
-        if remaining.is_included_in_all || !is_stub_domain(&remaining.name, &host_state.domains) {
-            found.push(remaining);
+        if !domain.is_nameless_or_dying() && host_state.is_guest(system, domain) {
+            found.extend(classify_domain(domain, state_entries, &known_domus));
         }
     }
     // A domU that is on its way here counts even before it has a domain.

@@ -3,7 +3,7 @@
 //!
 //! [`add_failover_refusals`] then adds which domUs a failover could not start here.
 
-use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::inventory::{Inventory, InventoryScope, domu_of};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::words::names::{HostName, ResourceName};
 use crate::core::words::stored_note::StoredNote;
@@ -34,7 +34,7 @@ pub(crate) fn from_host_state(
 ) -> Result<Inventory, InspectError> {
     resyncs::note_progress(context.system, &host_state.drbd.replicas);
     let wants_metadata = |_: &ResourceName| true;
-    inventory::take_inventory(context, host_state, scope, asker, wants_metadata)
+    take_inventory(context, host_state, scope, asker, wants_metadata)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
@@ -46,13 +46,31 @@ pub(crate) fn for_start(
 ) -> Result<Inventory, InspectError> {
     resyncs::note_progress(context.system, &host_state.drbd.replicas);
     let wants_metadata = |name: &ResourceName| disks.contains(name);
-    inventory::take_inventory(
+    take_inventory(
         context,
         host_state,
         &InventoryScope::default(),
         None,
         wants_metadata,
     )
+}
+
+/// The inventory, without Xen's service domains.
+fn take_inventory(
+    context: Context<'_>,
+    host_state: HostState,
+    scope: &InventoryScope,
+    asker: Option<&HostName>,
+    wants_metadata: impl Fn(&ResourceName) -> bool,
+) -> Result<Inventory, InspectError> {
+    let mut services = host_state.domains.clone();
+    services.retain(|domain| {
+        domu_of(&domain.name).is_none_or(|domu| scope.includes(&domu))
+            && !host_state.is_guest(context.system, domain)
+    });
+    let mut taken = inventory::take_inventory(context, host_state, scope, asker, wants_metadata)?;
+    taken.domains.retain(|domain| !services.contains(domain));
+    Ok(taken)
 }
 
 /// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the

@@ -20,6 +20,8 @@ use crate::host::store::{config_copies, domu_notes};
 use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
 use crate::peer::Answer;
+use crate::xen;
+use std::time::Duration;
 
 /// Carries out a request. An error is a refusal: nothing was changed. The failure of a permitted
 /// request is part of the answer.
@@ -60,7 +62,20 @@ pub(crate) fn answer(
         return Ok(answer_of(Ok(())));
     }
     permit(request, here, peer)?;
-    Ok(answer_of(act(context, here, peer, request)))
+    let began = context.system.clock();
+    let result = act(context, here, peer, request);
+    let ends_a_guest_here = matches!(
+        request,
+        LifecycleRequest::Stop(_) | LifecycleRequest::ConfirmColdMove
+    );
+    if ends_a_guest_here && result.is_ok() {
+        // The answer has to arrive before the peer gives up. In a cold move the domain has lost its
+        // name before this request, so any such domain may be the domU's.
+        let until = began + Duration::from_secs(request.timeout_seconds() * 2 / 3);
+        let has_time = |_: &_| context.system.clock() < until;
+        xen::wait_until_freed(context.system, here.toolstack, has_time);
+    }
+    Ok(answer_of(result))
 }
 
 /// The answer to a request that was not refused. Its form is that for a list of actions, of which

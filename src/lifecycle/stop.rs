@@ -5,6 +5,7 @@
 //! if this host is the domU's home.
 
 use crate::cli::lifecycle::StopArgs;
+use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
@@ -20,8 +21,8 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::ShutdownReason;
-use crate::host::act::shutdown::{OnSignal, shut_down};
+use crate::core::words::xen::{ShutdownReason, Toolstack};
+use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::host_state;
 use crate::host::placement;
@@ -75,9 +76,19 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         None => shut_down(context, &locked.here, timeout, OnSignal::GiveUp),
     };
     if let Err(why) = ended {
-        return recording.end_with(Err(failure_while_still_running(&domu, runner, why)));
+        let runner_now = match remote_runner {
+            Some(host) => peer(context, &fleet, host).inspect(name, &[]).ok(),
+            None => inspect(context, name).ok(),
+        };
+        let failure = runner_now
+            .and_then(|now| failure_to_release_disks(&domu, &now, &why))
+            .unwrap_or_else(|| failure_while_still_running(&domu, runner, why));
+        return recording.end_with(Err(failure));
     }
     record_back_home(context, &domu);
+    if !locked.here.domains.is_empty() {
+        wait_for_memory(context, &locked.here);
+    }
     // `domu` still shows the state from before this command.
     if domu.is_kept_off() && domu.current_host().is_none() {
         // Nothing has changed, so the history gets no record.
@@ -259,7 +270,11 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
         Ok(())
     } else if !runner.release.supports(Ability::Lifecycle) {
         let why = msg!("it is running on {}, which has an older xen-migrate", host);
-        let shut_down = Advice::Fix(format!("{} shutdown -w {name}", runner.toolstack));
+        let shut_down = Advice::Fix(match runner.toolstack {
+            // Only `-F` reaches a guest without PV drivers. xend needs no option for that.
+            Toolstack::Xl => format!("xl shutdown -F -w {name}"),
+            Toolstack::Xm => format!("xm shutdown -w {name}"),
+        });
         let again = Advice::Then(OwnCommand::Stop(name).to_string());
         Err(refused(domu, why, shut_down.on(host)).with_advice(again))
     } else if domu.here().is_home() && !runner.is_home() {
@@ -320,6 +335,34 @@ fn refused(domu: &Domu<'_>, why: Message, advice: Advice) -> Failure {
         why
     );
     Failure::new(Exit::Refused, text).with_advice(advice.as_seen_from(domu.here().host))
+}
+
+/// Whether the snapshot proves that its host has no domain of the domU, and is not creating one.
+pub(super) fn has_ended(snapshot: &DomuSnapshot) -> bool {
+    snapshot.domains.is_empty() && !snapshot.is_rebooting && snapshot.read_errors.is_empty()
+}
+
+/// The failure if the guest has ended, and has left a resource Primary on the host that ran it.
+fn failure_to_release_disks(
+    domu: &Domu<'_>,
+    runner_now: &DomuSnapshot,
+    why: &Message,
+) -> Option<Failure> {
+    if !has_ended(runner_now) {
+        return None;
+    }
+    let mut replicas = runner_now.replicas.iter().map(|it| &it.replica);
+    let resource = &replicas.find(|it| it.role == Role::Primary)?.resource;
+    let text = msg!(
+        "{} is stopped and stays off, but DRBD {} is still Primary on {}: {}",
+        domu.name,
+        resource,
+        runner_now.host,
+        why
+    );
+    let demote = format!("drbdadm secondary {resource}");
+    let demote = Advice::If(msg!("nothing uses it"), demote).on(&runner_now.host);
+    Some(failed(text).with_advice(demote.as_seen_from(domu.here().host)))
 }
 
 fn failure_while_still_running(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failure {

@@ -10,11 +10,9 @@ use crate::core::storage::{Promoter, own_resources_of};
 use crate::core::words::names::ResourceName;
 use crate::drbd;
 use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
-use crate::xen::migrate_log::TARGET_RUNS_LINE;
+use crate::xen;
+use crate::xen::migrate_log::{TARGET_REPORTS_LINE, TARGET_RUNS_LINE};
 use std::time::Duration;
-
-/// The time allowed for freeing a GiB of memory. It is several times what Xen needs.
-const FREEING_A_GIB: Duration = Duration::from_secs(5);
 
 /// Follows the output of `xl migrate`, and demotes the disks as soon as that is safe.
 pub(super) struct EarlyDemotion {
@@ -55,8 +53,9 @@ impl EarlyDemotion {
     }
 }
 
-/// How long `xl` may print nothing once it has reported that the domU runs on the target: the
-/// `usual` limit, plus the time for freeing the memory.
+/// How long `xl` may print nothing once the target has reported whether the domU runs there: the
+/// `usual` limit, plus the time for freeing the memory. After a failure it is the target that frees
+/// it, and only then does it permit the source to resume the guest.
 pub(super) fn silence_limit_while_freeing(
     here: &DomuSnapshot,
     usual: Duration,
@@ -64,9 +63,8 @@ pub(super) fn silence_limit_while_freeing(
     let memory_mib = here
         .running_domain()
         .map_or(0, |domain| domain.domain.memory);
-    let gib = memory_mib / 1024;
     SilenceLimitAfterLine {
-        line: TARGET_RUNS_LINE,
-        limit: usual + FREEING_A_GIB * u32::try_from(gib).unwrap_or(u32::MAX),
+        line: TARGET_REPORTS_LINE,
+        limit: usual + xen::freeing_time(memory_mib),
     }
 }

@@ -69,7 +69,9 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
         let is_late = system.clock() > until;
         if let Some((_, domain)) = domains_of_domu(context, domu)?.first() {
             let toolstack = xen::detect_toolstack(system, context.toolstack).map_err(failed)?;
-            let survivor = xen::destroy(system, toolstack, domain.id, &domain.name);
+            // A stop that takes too long has the host fenced, so the memory is not waited for.
+            let limit = |_: &_| xen::SMALL_DESTROY_LIMIT;
+            let survivor = xen::destroy_within(system, toolstack, domain.id, &domain.name, limit);
             // An error, or a domain that survives, is ignored while there is time. The next pass
             // tries again.
             if is_late && survivor.map_err(failed)?.is_some() {

@@ -160,7 +160,7 @@ impl RemoteHost<'_> {
         output: Result<Output, CallError>,
     ) -> Result<Inventory, PeerError> {
         match self.read_answer(output)? {
-            Answer::Survey(inventory) => Ok(*inventory),
+            Answer::Survey(inventory) => Ok(inventory.without_service_domains()),
             other => Err(self.unexpected(&other)),
         }
     }

@@ -11,6 +11,7 @@ pub(crate) mod argv;
 mod balloon;
 pub(crate) mod disks;
 pub(crate) mod error;
+mod freeing;
 pub(crate) mod migrate_log;
 mod monitor;
 pub mod parse;
@@ -24,9 +25,11 @@ pub(crate) mod tests;
 pub(crate) use crate::xen::balloon::spare_memory;
 pub(crate) use crate::xen::disks::vital_block_devices;
 pub(crate) use crate::xen::error::{ConfigError, XenError};
+pub(crate) use crate::xen::freeing::{SMALL_DESTROY_LIMIT, freeing_time, wait_until_freed};
 pub use crate::xen::migrate_log::migration_failure_reason;
 pub(crate) use crate::xen::migrate_log::{
-    is_handover_line, is_success, is_target_running_line, was_rejected_by_sshd,
+    is_handover_line, is_success, is_target_giving_up_line, is_target_running_line,
+    was_rejected_by_sshd,
 };
 pub(crate) use crate::xen::monitor::{
     MonitorState, crash_after_arrival, has_lost_monitor, has_waiting_monitor, is_restarting,
@@ -334,11 +337,22 @@ pub fn destroy(
     id: u32,
     name: &str,
 ) -> Result<Option<Domain>, XenError> {
-    if !domain_still_exists(system, toolstack, id, name)? {
+    let limit = |domain: &Domain| SMALL_DESTROY_LIMIT + freeing_time(domain.memory);
+    destroy_within(system, toolstack, id, name, limit)
+}
+
+/// Like [`destroy`], for a caller that cannot wait until the memory of a large guest is free.
+pub(crate) fn destroy_within(
+    system: &dyn System,
+    toolstack: Toolstack,
+    id: u32,
+    name: &str,
+    limit: impl Fn(&Domain) -> Duration,
+) -> Result<Option<Domain>, XenError> {
+    let Some(domain) = find_unchanged_domain(system, toolstack, id, name)? else {
         return Ok(None);
-    }
-    // libxl detaches the devices one by one, each with a timeout of its own.
-    let call = domain_call(toolstack, "destroy", id).with_time_limit(Duration::from_secs(60));
+    };
+    let call = domain_call(toolstack, "destroy", id).with_time_limit(limit(&domain));
     let destroy_result = run_checked(system, toolstack, &call.marked_as_change());
     let mut after = domains(system, toolstack)?.into_iter();
     match after.find(|domain| domain.id == id) {
@@ -442,7 +456,7 @@ fn check_name(
     id: u32,
     name: &str,
 ) -> Result<(), XenError> {
-    if domain_still_exists(system, toolstack, id, name)? {
+    if find_unchanged_domain(system, toolstack, id, name)?.is_some() {
         Ok(())
     } else {
         Err(XenError::Failed(format!(
@@ -453,15 +467,15 @@ fn check_name(
 
 /// Checks a domain before a command addresses it by its id:
 ///
-/// * `Ok(true)`: the domain with this id still has this name.
-/// * `Ok(false)`: neither the id nor the name exists.
+/// * `Ok(Some(_))`: the domain with this id still has this name.
+/// * `Ok(None)`: neither the id nor the name exists.
 /// * An error: the id would reach another domain, or the name has another id now.
-fn domain_still_exists(
+fn find_unchanged_domain(
     system: &dyn System,
     toolstack: Toolstack,
     id: u32,
     name: &str,
-) -> Result<bool, XenError> {
+) -> Result<Option<Domain>, XenError> {
     let DomainListing { domains, halted } =
         parse_listing(toolstack, system.run(&argv::list(toolstack)))?;
     let domain_named = |name: &str| domains.iter().find(|domain| domain.name == name);
@@ -476,12 +490,12 @@ fn domain_still_exists(
         {
             format!("another domain has the name {word}, and xm would take that one")
         }
-        Some(domain) if domain.name == name => return Ok(true),
+        Some(domain) if domain.name == name => return Ok(Some(domain.clone())),
         Some(domain) => format!("it is {:?}", domain.name),
         // A guest gets a new id when it reboots.
         None => match domain_named(name) {
             Some(domain) => format!("that one has the id {} now", domain.id),
-            None => return Ok(false),
+            None => return Ok(None),
         },
     };
     Err(XenError::Failed(format!(

@@ -165,6 +165,7 @@ fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
         id: Some(id),
         uuid: Some("made-up".into()),
         kind: Some("pv".into()),
+        is_driver_domain: false,
         disks: vec![],
         bridges: vec![],
         needs: Default::default(),

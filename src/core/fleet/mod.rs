@@ -10,6 +10,7 @@
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host/` |
 //! | what all hosts have of it | [`Domu`] | `domu.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing/` |
+//! | which domains are no guests | [`is_service_domain`] | `service_domains.rs` |
 //! | whether another guest has its name | [`Domu::namesakes`] | `namesakes.rs` |
 //! | where it is | [`Location`] | `location.rs` |
 //! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
@@ -69,6 +70,7 @@ mod recovery;
 mod rehearsal;
 mod rehoming;
 mod resync;
+mod service_domains;
 mod severity;
 mod standby;
 mod state_column;
@@ -103,6 +105,7 @@ pub use problem::Problem;
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
+pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
 pub(crate) use trail::{Trail, TrailSources, third_primary};
 pub(crate) use verdict::Verdict;

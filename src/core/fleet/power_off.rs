@@ -31,7 +31,7 @@ impl Fleet {
         }
 
         let domains = there.domains.iter();
-        let guests = domains.filter(|domain| domain.is_guest(&there.domains));
+        let guests = domains.filter(|domain| !domain.is_nameless_or_dying());
         let mut names: Vec<String> = guests.map(|domain| domain.name.clone()).collect();
         let arriving = there.receiving.iter().chain(&there.busy_domus);
         names.extend(arriving.map(ToString::to_string));

@@ -81,13 +81,14 @@ impl NoShutdownReason {
                 Advice::Fix(command.clone()),
             ),
             NoShutdownReason::Settings(file) => {
-                let setting = format!("{SHUTDOWN_ALL_SETTING}=\"-a -w\"");
+                // Only `-F` reaches a guest without PV drivers, such as a plain Windows.
+                let setting = format!("{SHUTDOWN_ALL_SETTING}=\"-a -w -F\"");
                 (left_out, Advice::Do(msg!("Set {} in {}.", setting, file)))
             }
             NoShutdownReason::OpenRc => {
                 let advice = msg!(
                     "Run {} from an executable file {}.",
-                    "xl shutdown --all --wait",
+                    "xl shutdown --all --wait -F",
                     format!("{OPENRC_LOCAL}/xen.stop")
                 );
                 (left_out, Advice::Do(advice))

@@ -122,20 +122,23 @@ pub struct Domain {
     pub vcpus: Option<u32>,
 }
 
-/// Whether this is the name of a stub domain: `web-dm` runs the device model of the HVM guest
-/// `web`, and goes where that goes.
-pub(crate) fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
-    name.strip_suffix("-dm")
-        .is_some_and(|guest| domains.iter().any(|domain| domain.name == guest))
-}
+/// What `xl list` prints for a domain that has no name.
+pub(crate) const NO_DOMAIN_NAME: &str = "(null)";
+
+/// A dead domain whose device stays in use keeps a few pages until the next boot. They are not
+/// worth waiting for.
+const LEFTOVER_MIB: u64 = 32;
 
 impl Domain {
-    /// Whether the domain is not Dom0, no stub domain, and not being created or destroyed.
-    pub(crate) fn is_guest(&self, domains: &[Domain]) -> bool {
-        self.id != 0
-            && !self.state.dying
-            && self.name != "(null)"
-            && !is_stub_domain(&self.name, domains)
+    /// Whether the domain is being destroyed, or its creation has only just begun.
+    pub(crate) fn is_nameless_or_dying(&self) -> bool {
+        self.state.dying || self.name == NO_DOMAIN_NAME
+    }
+
+    /// Whether the guest has ended, and Xen has yet to free its memory. libxl removes the name
+    /// first (`libxl_domain.c`, `devices_destroy_cb`). A new domain is named before it gets memory.
+    pub(crate) fn is_being_freed(&self) -> bool {
+        self.is_nameless_or_dying() && self.memory > LEFTOVER_MIB
     }
 
     /// The domain in a few words: `web is paused (id 4)`.

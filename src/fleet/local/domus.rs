@@ -86,7 +86,7 @@ fn further_domus_with_domain(
         let Some(domu) = domu_of(&domain.name) else {
             continue;
         };
-        if in_files.contains(&domu) {
+        if in_files.contains(&domu) || !host_state.is_guest(system, domain) {
             continue;
         }
         // A migration gives a domain another name than its domU, such as `web--incoming`.
@@ -133,7 +133,7 @@ pub(crate) fn unmanaged_domains(
     for domain in host_state
         .domains
         .iter()
-        .filter(|domain| domain.is_guest(&host_state.domains))
+        .filter(|domain| !domain.is_nameless_or_dying() && host_state.is_guest(system, domain))
     {
         // `None`: its disks are such that xen-drbd can manage it.
         let why = match domu_of(&domain.name) {

@@ -3,7 +3,7 @@
 use crate::core::drbd::Role;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::message::Message;
-use crate::core::words::xen::ShutdownReason;
+use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::outlived_disks;
@@ -13,6 +13,9 @@ use std::time::Duration;
 /// A domain that was powered off and is still there after this time is destroyed. Its config keeps
 /// it (`on_poweroff = "preserve"`), or it has lost the `xl` that monitors it.
 const POWERED_OFF_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// From this size on, the operator is told why nothing seems to happen after the guest has ended.
+const SLOW_TO_FREE_MIB: u64 = 8 * 1024;
 
 /// What SIGINT or SIGTERM does during the wait for the guest. The guest goes on shutting down in
 /// either case, because the request cannot be taken back.
@@ -49,8 +52,11 @@ pub(crate) fn shut_down(
     Ok(())
 }
 
-/// Asks the guest to shut down, and waits until its domain is gone. Returns whether the domU had a
-/// domain here.
+/// Asks the guest to shut down, and waits until its domain has lost its name and its disks. Returns
+/// whether the domU had a domain here.
+///
+/// Its memory may still be in use. A start here waits for that by itself, and one on another host
+/// should not be held up. Other callers end with [`wait_for_memory`].
 pub(crate) fn shut_down_guest(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -72,7 +78,16 @@ pub(crate) fn shut_down_guest(
         let is_rebooting = xen::is_restarting(system, domu.as_str());
         let domains = xen::domains(system, toolstack)?;
         match domains.iter().find(|domain| domain.name == domu.as_str()) {
-            None if !is_rebooting => break,
+            None if !is_rebooting => {
+                let mut old = domains.iter().filter(|domain| was_of_domu(here, domain));
+                if old.any(|domain| domain.memory >= SLOW_TO_FREE_MIB) {
+                    context.warn(msg!(
+                        "{} has shut down. Xen is freeing its memory ...",
+                        domu
+                    ));
+                }
+                break;
+            }
             // Ask each domain once. A guest that has rebooted has a new id, and has not heard the
             // request.
             Some(domain) if domain.state.is_executing() && asked_id != Some(domain.id) => {
@@ -104,6 +119,18 @@ pub(crate) fn shut_down_guest(
     }
     // The snapshot is from before the loop. It also shows a domain that ended without being asked.
     Ok(asked_id.is_some() || !here.domains.is_empty())
+}
+
+/// Waits until the memory of the guest that has ended is free. `here` is from before its shutdown.
+/// A signal ends the wait.
+pub(crate) fn wait_for_memory(context: Context<'_>, here: &DomuSnapshot) {
+    let should_wait_for = |domain: &Domain| was_of_domu(here, domain) && !context.should_stop();
+    xen::wait_until_freed(context.system, here.toolstack, should_wait_for);
+}
+
+/// Whether the snapshot has a domain with this id, whatever that is called by now.
+fn was_of_domu(before: &DomuSnapshot, domain: &Domain) -> bool {
+    before.domains.iter().any(|it| it.domain.id == domain.id)
 }
 
 /// Demotes the resources that no other domU here uses.

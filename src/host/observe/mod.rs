@@ -20,6 +20,7 @@ mod domu_disks;
 mod domu_snapshot;
 mod drbd_state;
 pub(crate) mod generations;
+mod guest_domains;
 mod guest_shutdown;
 pub(crate) mod health;
 pub(crate) mod hostname;

@@ -263,8 +263,12 @@ fn shut_down_and_start(
         }
         started
     } else {
-        shut_down(context, here, timeout, OnSignal::KeepWaiting).map_err(still_running)?;
-        start_again(context, locked, fleet, wanted)
+        let has_ended = || super::inspect(context, name).is_ok_and(|now| stop::has_ended(&now));
+        match shut_down(context, here, timeout, OnSignal::KeepWaiting) {
+            Ok(()) => start_again(context, locked, fleet, wanted),
+            Err(why) if has_ended() => Err(why),
+            Err(why) => return Err(still_running(why)),
+        }
     };
     started.map_err(|why| {
         failed(msg!(

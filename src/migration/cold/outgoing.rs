@@ -18,7 +18,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
-use crate::host::act::shutdown::{OnSignal, release_disks, shut_down_guest};
+use crate::host::act::shutdown::{OnSignal, release_disks, shut_down_guest, wait_for_memory};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::shutdown_list;
@@ -70,7 +70,9 @@ pub(crate) fn send(
             context.err(not_started_again(source, why));
         }
     }
-    recording.end_with(settle(session, migration, moved.err(), text_if_arrived))
+    let result = recording.end_with(settle(session, migration, moved.err(), text_if_arrived));
+    wait_for_memory(context, source);
+    result
 }
 
 /// Sends the config to the target, and repeats the checks. The target may interpret the config

@@ -6,6 +6,10 @@
 //!
 //! Two others can end a migration as well: our transport for `--max-pause`, and the target if it is
 //! asked to stop. `xl` then fails by itself, and the monitor only finds the reason in its output.
+//!
+//! A target that gives up keeps the connection until it has freed the memory of its domain, and the
+//! guest stays suspended meanwhile. So the monitor ends the transport then. That cannot make the
+//! guest run twice: it is `xl` that resumes it, and only if it has not told the target to start.
 
 use super::progress_lines::ProgressLines;
 use super::{TransferFailure, timeout_message, why_stopping};
@@ -36,6 +40,10 @@ use std::time::Duration;
 /// to ten seconds to notice a cut link.
 const DRBD9_CHECK_SECONDS: u32 = 5;
 
+/// How long a target that has given up gets to end the connection by itself. For a small guest that
+/// is enough, and the log then has all of its messages.
+const TARGET_EXIT_TIME: Duration = Duration::from_secs(1);
+
 /// Follows a running migration.
 pub(super) struct TransferMonitor<'a, 'p> {
     context: Context<'a>,
@@ -56,6 +64,8 @@ pub(super) struct TransferMonitor<'a, 'p> {
     cancel_reason: Option<Message>,
     timeout: Option<Duration>,
     has_timed_out: bool,
+    /// When the target has said that it does not take the domU.
+    target_gave_up_at: Option<Duration>,
     /// The resources whose connections are checked.
     resources: Vec<ResourceConfig>,
     /// Counts the ticks, so that DRBD 9 is checked only at some of them.
@@ -89,6 +99,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             cancel_reason: None,
             timeout,
             has_timed_out: false,
+            target_gave_up_at: None,
             resources: here.all_replicas().map(|r| r.configured.clone()).collect(),
             ticks: 0,
             handed_over: false,
@@ -137,9 +148,13 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 self.announce_cancellation();
             }
         }
-        match self.cancel_reason {
-            Some(_) => Flow::Stop,
-            None => Flow::Continue,
+        let is_target_overdue = self
+            .target_gave_up_at
+            .is_some_and(|then| self.context.system.clock() >= then + TARGET_EXIT_TIME);
+        if self.cancel_reason.is_some() || is_target_overdue {
+            Flow::Stop
+        } else {
+            Flow::Continue
         }
     }
 
@@ -157,6 +172,10 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ProgramEvent::Line(line) => {
                 self.totals = WireTotals::parse_log_line(line).or(self.totals);
                 self.pause_watch.on_line(line, self.progress);
+                if xen::is_target_giving_up_line(line) {
+                    let now = self.context.system.clock();
+                    self.target_gave_up_at.get_or_insert(now);
+                }
                 // The transport may refuse the handover, and prints why. That cancels the
                 // migration. An earlier reason is kept.
                 self.cancel_reason = self.cancel_reason.take().or(handover::parse_refusal(line));

@@ -16,14 +16,14 @@ mod memory;
 
 use self::answers::Answers;
 use self::memory::MemoryStream;
-use crate::core::protocol::STOPPED_AS_ASKED;
+use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::system::process;
 use crate::system::real::{RealSystem, steady_now};
 use crate::system::wire::receiver;
 use crate::system::{Call, CallError, Flow, Output, StreamStage, System};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::process::Stdio;
 use std::time::Duration;
@@ -125,6 +125,9 @@ fn relay(
             answers.discard_rest();
             memory = None;
             is_cancelled = true;
+            // The source may not wait for the end of xl to hear the reason.
+            let line = format!("{REFUSAL_PREFIX}{STOPPED_AS_ASKED}\n");
+            let _ = io::stderr().write_all(line.as_bytes());
         }
 
         if let Some(memory) = &memory {

@@ -18,6 +18,9 @@ use crate::system::shortened;
 /// The line with which xl says that the domU runs on the target. Next, it destroys the old domain.
 pub(crate) const TARGET_RUNS_LINE: &str = "migration sender: Target reports successful startup.";
 
+/// The beginning of that line, and of the one that says that the target could not start the domU.
+pub(crate) const TARGET_REPORTS_LINE: &str = "migration sender: Target reports ";
+
 /// What xl says if it does not know on which host the domU is.
 const STATE_UNDEFINED: &str = "Domain state is now undefined";
 
@@ -31,6 +34,15 @@ pub(crate) fn is_success(stderr: &str) -> bool {
 pub(crate) fn is_handover_line(line: &str) -> bool {
     line.contains("migration sender: Target has acknowledged transfer.")
         || line.contains("migration sender: Giving target permission to start.")
+}
+
+/// Whether this line means that the target does not take the domU, and destroys its domain next:
+/// `migrate2` has refused it, or libxl could not create it. Only the target creates a domain, and
+/// each error of a function `domcreate_…` ends that (`libxl_create.c`).
+pub(crate) fn is_target_giving_up_line(line: &str) -> bool {
+    let has_creation_failed =
+        line.contains("libxl: error: libxl_create.c:") && line.contains(":domcreate_");
+    has_creation_failed || line.contains(REFUSAL_PREFIX)
 }
 
 /// Whether this line means that the target has unpaused the domU. The target's own line comes

@@ -14,7 +14,15 @@ fn a_success_says_the_same_whatever_it_is_worth() {
         recorded("xl-4.20-migrate-success.stderr.txt"),
     ] {
         assert!(is_success(text) && text.lines().any(is_handover_line));
+        assert!(!text.lines().any(is_target_giving_up_line));
     }
+}
+
+#[test]
+fn a_failed_creation_shows_before_the_target_has_destroyed_its_domain() {
+    let text = recorded("xl-4.17-migrate-block-drbd-failed.stderr.txt");
+    let (before, _) = text.split_once("Domain creation failed").unwrap();
+    assert!(before.lines().any(is_target_giving_up_line));
 }
 
 #[test]

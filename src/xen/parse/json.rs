@@ -80,6 +80,7 @@ fn parse_stored_config(config: &Value, id: Option<u32>) -> Option<StoredDomainCo
         uuid: c_info["uuid"].as_str().map(str::to_ascii_lowercase),
         needs: needs(config, kind.as_deref(), &disks),
         kind,
+        is_driver_domain: parse_flag(&c_info["driver_domain"]) == Some(true),
         disks,
         bridges,
     })

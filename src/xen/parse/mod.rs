@@ -43,6 +43,8 @@ pub struct StoredDomainConfig {
     pub uuid: Option<String>,
     /// `pv`, `pvh`, `hvm`, or a word of a later version.
     pub kind: Option<String>,
+    /// It was created with `driver_domain = 1`, to run backends for other domains.
+    pub is_driver_domain: bool,
     pub disks: Vec<DomainDisk>,
     /// The bridges of Dom0 that its network cards need.
     pub bridges: Vec<String>,

@@ -81,6 +81,7 @@ fn domain(sexp: &Value) -> Option<StoredDomainConfig> {
         id,
         uuid: value(sexp, "uuid").map(str::to_ascii_lowercase),
         kind: kind.map(String::from),
+        is_driver_domain: false,
         needs: needs(sexp, &disks),
         disks,
         bridges,

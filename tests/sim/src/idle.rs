@@ -1,5 +1,6 @@
 //! Long waits that cost no time.
 
+use crate::programs::Watching;
 use crate::{Fleet, Lab, Millis, When};
 
 const SECOND: Millis = 1000;
@@ -16,6 +17,26 @@ impl Lab {
                 self.with(|f| f.clock = f.clock.max(next.saturating_sub(SECOND)));
             }
         }
+    }
+
+    /// `xl` waits until the memory of a domain that it has destroyed is free. False if its watcher
+    /// ends it meanwhile.
+    pub(crate) fn wait_until_freed(
+        &self,
+        host: &str,
+        id: u32,
+        watch: Option<&dyn Watching>,
+    ) -> bool {
+        while self.with(|f| f.is_being_freed(host, id)) {
+            self.pass(SECOND);
+            if let Some(watch) = watch {
+                watch.tick();
+                if watch.is_stopped() {
+                    return false;
+                }
+            }
+        }
+        true
     }
 
     /// Whether everything stays as it is until a daemon, a receiver or a planned action is due.

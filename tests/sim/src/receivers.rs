@@ -21,11 +21,17 @@ pub(crate) struct WaitingReceiver {
 
 impl Lab {
     pub(crate) fn wait_for_sender(&self, host: &str, pid: Pid, migration: usize) {
+        // One that has given up already ends as soon as the memory of its copy is free.
+        let freed_at = self.with(|f| {
+            let copy = f.migrations[migration].incoming?;
+            f.host_mut(host).domain_by_id(copy)?.freed_at
+        });
+        let silence = SENDER_SILENCE_LIMIT.as_millis() as Millis;
         self.receivers.borrow_mut().push(WaitingReceiver {
             host: host.to_string(),
             pid,
             migration,
-            until: self.clock() + SENDER_SILENCE_LIMIT.as_millis() as Millis,
+            until: freed_at.unwrap_or(self.clock() + silence),
         });
     }
 

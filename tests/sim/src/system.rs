@@ -716,7 +716,7 @@ impl Console for SimSystem<'_> {
             | To::PauseTime { .. }
             | To::Cancelled
             | To::Notice => {
-                if let Some(reader) = self.reader {
+                if let Some(reader) = self.reader.or(self.upstream) {
                     line.lines().for_each(|l| reader.line(l));
                 }
                 self.err.borrow_mut().push_str(line);

@@ -19,16 +19,13 @@ use crate::core::storage::{
     DiskExtent, DiskKind, DiskSnapshot, DiskUse, DiskUser, writable_drbd_disks,
 };
 use crate::core::words::names::DomuName;
-use crate::core::words::xen::{Domain, is_stub_domain};
+use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::domu_writing_through;
 use crate::host::store::domu_lock;
 use crate::system::System;
 use crate::xen;
 use std::collections::HashSet;
-
-/// The domain in which xenstored may run. It has no config.
-const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     /// Adds to a snapshot what another host needs before it starts a domU on a shared resource.
@@ -62,9 +59,9 @@ impl HostState {
         let ids_with_disks: Vec<u32> = with_disks.map(|(domain, _)| domain.id).collect();
         // The extra domains of a migration, such as `web--incoming`, write nothing.
         let may_write = |domain: &Domain| {
-            domain.is_guest(&self.domains)
+            !domain.is_nameless_or_dying()
                 && domu_writing_through(domain).is_some()
-                && domain.name != XENSTORE
+                && self.is_guest(system, domain)
         };
         self.domains
             .iter()
@@ -105,8 +102,7 @@ impl HostState {
     fn find_running_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
-            // A stub domain only runs the device model of its guest, and is no domU of its own.
-            if is_stub_domain(&domain.name, &self.domains) {
+            if !self.is_guest(system, domain) {
                 continue;
             }
             // This leaves out the extra domains of a migration.

@@ -9,6 +9,7 @@ use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::wire::WireAbilities;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::xen::Domain;
+use crate::core::words::xen::NO_DOMAIN_NAME;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
@@ -17,9 +18,6 @@ use crate::peer::ssh;
 use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-
-/// What `xl list` prints for a domain that has no name, while it is created or destroyed.
-const NO_DOMAIN_NAME: &str = "(null)";
 
 impl HostState {
     /// A snapshot without disks, DRBD's options and the config, for which neither Xen's nor DRBD's

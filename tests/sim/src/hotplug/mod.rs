@@ -52,7 +52,7 @@ impl DomDisk {
 impl Fleet {
     pub(crate) fn has_domain_to_reap(&self) -> bool {
         let mut domains = self.hosts.values().flat_map(|host| &host.domains);
-        domains.any(|domain| domain.life == Life::Shutdown('-'))
+        domains.any(|domain| domain.life == Life::Shutdown('-') || domain.freed_at.is_some())
     }
 
     /// The domain keeps its disks, under another name and uuid.
@@ -191,6 +191,7 @@ impl Lab {
             self.with(|f| f.preserve_domain(host, old.id));
         } else {
             self.with(|f| f.remove_domain(host, old.id));
+            self.wait_until_freed(host, old.id, None);
         }
         self.gap(host, &old.name);
         if !self.with(|f| f.host(host).powered) {

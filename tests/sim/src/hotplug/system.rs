@@ -106,8 +106,20 @@ impl<'a> ScriptSystem<'a> {
     }
 
     fn unlisted(&self) -> Option<&Domain> {
-        self.domain
-            .filter(|domain| self.lab.domain(self.host, domain.id).is_none())
+        self.domain.filter(|domain| {
+            let listed = self.lab.domain(self.host, domain.id);
+            listed.is_none_or(|it| it.freed_at.is_some())
+        })
+    }
+
+    /// libxl calls the script before the domain loses its name, and the simulator only afterwards.
+    fn list_as_before(&self, list: &mut String) {
+        if let Some(domain) = self.unlisted() {
+            if let Some(nameless) = self.lab.domain(self.host, domain.id) {
+                *list = list.replace(&xl::domain_row(&nameless), "");
+            }
+            *list += &xl::domain_row(domain);
+        }
     }
 
     fn keys(&self) -> Keys {
@@ -143,7 +155,7 @@ impl<'a> ScriptSystem<'a> {
             _ => {
                 let mut printed = programs::run(&Ctx::new(self.lab, self.host, 0, None), argv)?;
                 if argv == ["xl", "list"] {
-                    printed.out.extend(self.unlisted().map(xl::domain_row));
+                    self.list_as_before(&mut printed.out);
                 }
                 Some(printed)
             }

@@ -49,6 +49,11 @@ pub struct DomuConfig {
     pub pci: Vec<String>,
     #[serde(default)]
     pub bios: Option<String>,
+    #[serde(default)]
+    pub is_driver_domain: bool,
+    /// Its qemu runs in a domain `NAME-dm`.
+    #[serde(default)]
+    pub has_stub_domain: bool,
 }
 
 /// An address in Xen's range that is the same for the same text.
@@ -73,6 +78,8 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         kernel: one("kernel"),
         pool: one("pool"),
         bios: one("bios"),
+        is_driver_domain: one("driver_domain").is_some_and(|it| it == "1"),
+        has_stub_domain: one("device_model_stubdomain_override").is_some_and(|it| it == "1"),
         pinned_to: one("cpus").and_then(|cpu| cpu.parse().ok()),
         pci: values.get("pci").cloned().unwrap_or_default(),
         kind: one("type")

@@ -146,8 +146,10 @@ pub enum Quirk {
     },
     /// The destroyed domain of this guest stays listed as `(null)`, dying, with its disks open.
     Zombie(String),
-    /// After a migration, xl needs this time to free the memory of this guest.
+    /// Xen needs this time to free the memory of this guest.
     SlowFreeing(String, Millis),
+    /// This HVM guest has no PV drivers, so only its power button shuts it down.
+    NoPvDrivers(String),
     /// The resyncs of this resource stand still.
     StalledResync(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).

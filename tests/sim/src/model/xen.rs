@@ -9,7 +9,7 @@ use xen_drbd::core::drbd::Role;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Domain {
-    /// `(null)` for a zombie.
+    /// `(null)` for a zombie, and while its memory is freed.
     pub name: String,
     pub id: u32,
     /// The toolstack's uuid, which stays the same when the domain migrates.
@@ -35,6 +35,9 @@ pub struct Domain {
     /// The CPU that its guest booted on.
     #[serde(default)]
     pub cpu: Cpu,
+    /// When its memory will be free, once it has been destroyed.
+    #[serde(default)]
+    pub freed_at: Option<Millis>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +110,9 @@ pub struct Migration {
     pub renamed: bool,
     /// What `xl migrate` does with the copy on the source at the end.
     pub verdict: Option<Verdict>,
+    /// When the guest was suspended on the source.
+    #[serde(default)]
+    pub suspended: Option<Millis>,
     /// When it ended.
     pub ended: Option<Millis>,
     /// How long the transport waits for a silent target (ssh's `ServerAliveInterval`).
@@ -168,8 +174,8 @@ pub enum Verdict {
     NotSuspended,
     /// The target or the transport failed before GO, so it is resumed. The text is xl's error.
     Resume(String),
-    /// The target reported a failure with this exit code, so it is resumed.
-    TargetFailed(i32),
+    /// The target reported a failure, so it is resumed.
+    TargetFailed,
     /// No report arrived, so it stays suspended.
     Undefined,
     /// The target runs the guest, so it is destroyed.
@@ -237,6 +243,7 @@ impl Migration {
             transport_ended: false,
             renamed: false,
             verdict: None,
+            suspended: None,
             ended: None,
             silence_limit: None,
             target_end: None,
@@ -275,7 +282,8 @@ impl Fleet {
     ) -> Result<u32, CreateError> {
         let clock = self.clock;
         let id = self.host(host).next_domid;
-        self.host_mut(host).next_domid += 1;
+        // The stub domain gets the next id.
+        self.host_mut(host).next_domid += if config.has_stub_domain { 2 } else { 1 };
         if self.host(host).domain(name).is_some() {
             return Err(CreateError::NameTaken);
         }
@@ -294,11 +302,17 @@ impl Fleet {
         if self.host(host).free_memory() < config.memory {
             return Err(CreateError::NoMemory);
         }
+        // Each host has its own driver domain, whatever the others call theirs.
+        let guest = if config.is_driver_domain && config.disks.is_empty() {
+            format!("{name} of {host}")
+        } else {
+            config.name.clone()
+        };
         self.host_mut(host).domains.push(Domain {
             name: name.to_string(),
             id,
             uuid,
-            guest: config.name.clone(),
+            guest,
             memory: config.memory,
             life: Life::Running,
             paused: true,
@@ -309,8 +323,25 @@ impl Fleet {
             ran: 0,
             since: clock,
             cpu,
+            freed_at: None,
         });
         Ok(id)
+    }
+
+    /// What `init-xenstore-domain` does at the boot of a host with `XENSTORETYPE=domain`.
+    pub(crate) fn start_xenstore_domain(&mut self, host: &str) {
+        let config = DomuConfig {
+            name: format!("Xenstore of {host}"),
+            memory: 32,
+            vcpus: 1,
+            kind: "pv".to_string(),
+            ..DomuConfig::default()
+        };
+        if let Ok(id) = self.make_domain(host, &config, "Xenstore", None)
+            && let Some(domain) = self.host_mut(host).domain_by_id(id)
+        {
+            (domain.complete, domain.paused) = (true, false);
+        }
     }
 
     /// Attaches a disk as the scripts of Xen and drbd-utils and the block backend do (measured with
@@ -404,10 +435,16 @@ impl Fleet {
 
     /// Destroys a domain: the backends close its disks, then the hotplug scripts run. If
     /// `block-drbd remove` fails, the resource stays Primary.
+    ///
+    /// libxl removes the name next, and frees the memory last (`libxl_domain.c`,
+    /// `devices_destroy_cb`). Whoever runs `xl` waits for that, see [`crate::Lab::wait_until_freed`].
     pub fn remove_domain(&mut self, host: &str, id: u32) {
         let Some(at) = self.host(host).domains.iter().position(|d| d.id == id) else {
             return;
         };
+        if self.is_being_freed(host, id) {
+            return;
+        }
         let guest = self.host(host).domains[at].guest.clone();
         if self.has_quirk(&Quirk::Zombie(guest)) {
             let domain = &mut self.host_mut(host).domains[at];
@@ -421,6 +458,34 @@ impl Fleet {
         let domain = self.host_mut(host).domains.remove(at);
         self.release_disks(host, &domain);
         self.log(format!("{host}: domain {} ({id}) is gone", domain.name));
+        let time = self.freeing_time(&domain);
+        if time > 0 && self.host(host).xl.is_some() {
+            let nameless = Domain {
+                name: "(null)".to_string(),
+                guest: String::new(),
+                life: Life::Dying,
+                paused: true,
+                disks: Vec::new(),
+                freed_at: Some(self.clock + time),
+                ..domain
+            };
+            self.host_mut(host).domains.insert(at, nameless);
+        }
+    }
+
+    /// Half a second for each GiB, which is a guess. Below 64 GiB it takes no time here.
+    fn freeing_time(&self, domain: &Domain) -> Millis {
+        let planned = self.quirks.iter().find_map(|quirk| match quirk {
+            Quirk::SlowFreeing(guest, time) if *guest == domain.guest => Some(*time),
+            _ => None,
+        });
+        let gib = domain.memory / 1024;
+        planned.unwrap_or(if gib >= 64 { gib * 500 } else { 0 })
+    }
+
+    pub(crate) fn is_being_freed(&self, host: &str, id: u32) -> bool {
+        let mut domains = self.host(host).domains.iter();
+        domains.any(|domain| domain.id == id && domain.freed_at.is_some())
     }
 
     /// Closes a domain's disks, and runs `block-drbd remove` for those that use it.
@@ -485,8 +550,14 @@ impl Fleet {
         names
     }
 
-    /// Destroys the domains whose guests have shut down (`on_poweroff=destroy`).
+    /// Destroys the domains whose guests have shut down (`on_poweroff=destroy`), and drops those
+    /// whose memory is free.
     pub(crate) fn reap(&mut self) {
+        let clock = self.clock;
+        for host in self.hosts.values_mut() {
+            host.domains
+                .retain(|domain| domain.freed_at.is_none_or(|time| clock < time));
+        }
         let mut gone = Vec::new();
         for host in self.hosts.values() {
             for domain in &host.domains {

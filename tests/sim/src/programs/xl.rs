@@ -4,7 +4,7 @@
 use crate::model::domu_config::mac_from;
 use crate::model::domu_config::{self, DomuConfig};
 use crate::model::hosts::Cpu;
-use crate::model::{DomDisk, Domain, Fleet, Host, Life, Version};
+use crate::model::{DomDisk, Domain, Fleet, Host, Life, Quirk, Version};
 use crate::programs::{Ctx, Printed, xl_create, xl_migrate, xl_receive, xl_sched};
 use serde_json::{Map, Value, json};
 
@@ -40,10 +40,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         "cpupool-list" => Printed::ok("Name               CPUs   Sched     Active   Domain count\nPool-0               4   credit2       y          1\n"),
         "uptime" => Printed::ok(ctx.lab.with(|f| uptime(f, ctx.host))),
         "create" => xl_create::create(ctx, args),
-        "destroy" => on_domain(ctx, version, args, "destroy", |f, host, id| {
-            f.remove_domain(host, id);
-            Printed::ok("")
-        }),
+        "destroy" => destroy(ctx, version, args),
         "pause" => on_domain(ctx, version, args, "pause", |f, host, id| set_paused(f, host, id, true)),
         "unpause" => on_domain(ctx, version, args, "unpause", |f, host, id| set_paused(f, host, id, false)),
         "save" => save(ctx, version, args),
@@ -136,6 +133,19 @@ fn on_domain(
     }
 }
 
+fn destroy(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
+    let mut destroyed = None;
+    let printed = on_domain(ctx, version, args, "destroy", |f, host, id| {
+        f.remove_domain(host, id);
+        destroyed = Some(id);
+        Printed::ok("")
+    });
+    match destroyed {
+        Some(id) if !ctx.lab.wait_until_freed(ctx.host, id, ctx.watch) => Printed::fail(143, ""),
+        _ => printed,
+    }
+}
+
 fn set_paused(f: &mut Fleet, host: &str, id: u32, paused: bool) -> Printed {
     if let Some(domain) = f.host_mut(host).domain_by_id(id) {
         domain.paused = paused;
@@ -211,6 +221,10 @@ fn rename(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
 fn shutdown(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let wait = args.contains(&"-w");
     let printed = on_domain(ctx, version, args, "shutdown", |f, host, id| {
+        let guest = f.host_mut(host).domain_by_id(id).map(|it| it.guest.clone());
+        if !args.contains(&"-F") && guest.is_some_and(|it| f.has_quirk(&Quirk::NoPvDrivers(it))) {
+            return Printed::fail(1, "shutdown failed (rc=-10)\n");
+        }
         if let Some(domain) = f.host_mut(host).domain_by_id(id) {
             domain.life = Life::Shutdown('-');
         }
@@ -265,6 +279,14 @@ pub(crate) fn domain_row(domain: &Domain) -> String {
         &domain.letters(),
         domain.ran as f64 / 1000.0,
     )
+}
+
+/// The stub domain of a guest. libxl renames it with the guest, destroys it first, and stores no
+/// config for it (`libxl_dm.c`, `libxl__spawn_stub_dm`).
+fn stub_row(guest: &Domain) -> Option<String> {
+    let name = format!("{}-dm", guest.name);
+    (guest.config.has_stub_domain && guest.life != Life::Dying)
+        .then(|| row(&name, guest.id + 1, 128, 1, "-b----", 0.0))
 }
 
 fn dom0_row(fleet: &Fleet, host: &Host) -> String {
@@ -346,7 +368,10 @@ fn list(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         if dom0 {
             out += &dom0_row(f, host);
         }
-        shown.iter().for_each(|d| out += &domain_row(d));
+        for domain in shown {
+            out += &domain_row(domain);
+            out.extend(stub_row(domain).filter(|_| wanted.is_none()));
+        }
         Printed::ok(out)
     })
 }
@@ -403,6 +428,9 @@ fn add_settings(json: &mut Value, config: &DomuConfig) {
     }
     if let Some(cpu) = config.pinned_to {
         json["b_info"]["vcpu_hard_affinity"] = json!([[cpu]]);
+    }
+    if config.is_driver_domain {
+        json["c_info"]["driver_domain"] = json!("True");
     }
     if let Some(pool) = &config.pool {
         json["c_info"]["pool_name"] = json!(pool);

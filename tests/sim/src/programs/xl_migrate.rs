@@ -265,10 +265,7 @@ impl Sender<'_> {
                 self.say(&self.resume(&m).unwrap_or_else(|text| text));
                 Ok(self.exit(3))
             }
-            Some(Verdict::TargetFailed(code)) => {
-                self.say(&format!(
-                    "migration sender: Target reports startup failure (status code {code})."
-                ));
+            Some(Verdict::TargetFailed) => {
                 self.say("migration sender: Trying to resume at our end.");
                 match self.resume(&m) {
                     Ok(text) => self.say(&(text + "migration sender: Resumed OK.\n")),
@@ -290,33 +287,14 @@ impl Sender<'_> {
                 self.say("migration sender: Target reports successful startup.");
                 lab.with(|f| f.remove_domain(&m.from, m.domid));
                 lab.pass(300);
-                self.free_memory(&m)?;
+                if !lab.wait_until_freed(&m.from, m.domid, self.ctx.watch) {
+                    return Err(15);
+                }
                 self.stage(Stage::Destroyed);
                 self.say("Migration successful.");
                 Ok(0)
             }
         }
-    }
-
-    /// The disks are closed by now. `Err` with the signal if xl is ended meanwhile.
-    fn free_memory(&self, m: &Migration) -> Result<(), i32> {
-        let lab = self.ctx.lab;
-        let time = lab.with(|f| {
-            f.quirks.iter().find_map(|quirk| match quirk {
-                Quirk::SlowFreeing(guest, time) if *guest == m.guest => Some(*time),
-                _ => None,
-            })
-        });
-        for _ in 0..time.unwrap_or(0) / 1000 {
-            lab.pass(1000);
-            if let Some(watch) = self.ctx.watch {
-                watch.tick();
-                if watch.is_stopped() {
-                    return Err(15);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Gives the copy on the source its name back and resumes it. `Err` if it stays suspended.

@@ -249,9 +249,17 @@ impl<'a> Protocol<'a> {
             .with(|f| f.log(format!("{}: {} is not let in", self.to, self.guest)));
         let end = self.before_ready(Failure::Ended, READING_READY);
         match answer {
+            Ok(_) if !self.wait_for_freeing() => Err(End::Hangs),
             Ok(_) => Err(end),
             Err(died) => resume_unwind(died),
         }
+    }
+
+    /// The target's xl frees the memory of the copy that it has destroyed, and keeps the connection
+    /// meanwhile. False if the source ends the transport before that is over.
+    fn wait_for_freeing(&self) -> bool {
+        let copy = self.state().incoming;
+        copy.is_none_or(|id| self.lab.wait_until_freed(&self.to, id, self.sender_watch))
     }
 
     fn play(&self) -> End {
@@ -381,6 +389,7 @@ impl<'a> Protocol<'a> {
         });
         if lacks_an_image {
             self.target_says(&format!("libxl: error: libxl_dm.c:3161:device_model_spawn_outcome: Domain {copy}:domain {copy} device model: spawn failed (rc=-3)"));
+            self.target_says(&format!("libxl: error: libxl_create.c:1896:domcreate_devmodel_started: Domain {copy}:device model did not start: -3"));
             return Err(self.creation_failed(Some(copy), READING_READY));
         }
         self.target_says(
@@ -479,6 +488,8 @@ impl<'a> Protocol<'a> {
         }
         self.lab
             .with(|f| f.log(format!("{}: {} suspended", self.from, self.guest)));
+        let now = self.lab.clock();
+        self.change(|m| m.suspended = Some(now));
         self.stage(Stage::Suspended)
             .map_err(|b| self.before_ready(b, READING_READY))
     }
@@ -487,6 +498,10 @@ impl<'a> Protocol<'a> {
     fn creation_failed(&self, copy: Option<u32>, reading: &str) -> End {
         if let Some(copy) = copy {
             self.lab.with(|f| f.remove_domain(&self.to, copy));
+            if !self.wait_for_freeing() {
+                self.verdict(Verdict::Resume(reading.to_string()));
+                return End::Hangs;
+            }
             xl_create::gone(copy)
                 .lines()
                 .for_each(|l| self.target_says(l));
@@ -721,14 +736,22 @@ impl<'a> Protocol<'a> {
     /// The target could not start its copy. It destroys it, and lets the source resume if the
     /// report arrives.
     fn report_failure(&self, copy: u32, code: i32) -> End {
+        if self.lab.with(|f| f.ssh_path(&self.from, &self.to)) && !self.state().transport_ended {
+            self.sender_says(&format!(
+                "migration sender: Target reports startup failure (status code {code})."
+            ));
+        }
         self.target_says("migration target: Failure, destroying our copy.");
         self.lab.with(|f| f.remove_domain(&self.to, copy));
+        if !self.wait_for_freeing() {
+            self.change(|m| m.transport_ended = true);
+        }
         match self.check_links() {
             Ok(()) => {
                 self.target_says(
                     "migration target: Cleanup OK, granting sender permission to resume.",
                 );
-                self.verdict(Verdict::TargetFailed(code));
+                self.verdict(Verdict::TargetFailed);
             }
             Err(_) => self.verdict(Verdict::Undefined),
         }

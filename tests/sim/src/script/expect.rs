@@ -71,6 +71,14 @@ impl Player {
                 let names: Vec<&str> = created.iter().map(|(_, name)| name.as_str()).collect();
                 (names != guests).then(|| format!("it has created {names:?}"))
             }
+            ["suspended", guest, "at", "most", time] => {
+                let pause = self.lab.with(|f| {
+                    let last = f.migrations.iter().rfind(|it| it.guest == *guest)?;
+                    Some(last.ended? - last.suspended?)
+                });
+                let pause = pause.ok_or("no migration has suspended it")?;
+                (pause > super::words::millis(time)?).then(|| format!("it was for {pause} ms"))
+            }
             ["cap", guest, cap] => {
                 let caps = self.lab.caps(guest);
                 (format!("{caps:?}") != format!("[{cap}]")).then(|| format!("it has {caps:?}"))

@@ -132,6 +132,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             lab.with(|f| f.host_mut(host).clock_ahead = ahead);
         }
         ["compat-84", host] => lab.with(|f| f.host_mut(host).compat_84 = true),
+        ["xenstore-domain", host] => lab.with(|f| f.start_xenstore_domain(host)),
         ["root-ssh", host] => lab.with(|f| f.host_mut(host).root_ssh = true),
         ["no-key", host] => lab.with(|f| {
             let files = &mut f.host_mut(host).files;

@@ -27,6 +27,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["held-open", host, resource, "ever"] => Quirk::HeldOpen(s(host), s(resource), 86_400_000),
         ["held-open", host, resource, time] => Quirk::HeldOpen(s(host), s(resource), millis(time)?),
         ["stalled-resync", resource] => Quirk::StalledResync(s(resource)),
+        ["no-pv-drivers", guest] => Quirk::NoPvDrivers(s(guest)),
         ["zombie", guest] => Quirk::Zombie(s(guest)),
         ["slow-freeing", guest, time] => Quirk::SlowFreeing(s(guest), millis(time)?),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),

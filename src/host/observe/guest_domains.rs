@@ -1,0 +1,47 @@
+//! Tells the guests of this host from Dom0 and from Xen's service domains.
+
+use crate::core::fleet::{ServiceFacts, is_service_domain};
+use crate::core::storage::DiskSnapshot;
+use crate::core::words::xen::Domain;
+use crate::host::observe::inspect::HostState;
+use crate::system::System;
+
+impl HostState {
+    /// Whether the domain is neither Dom0 nor a service domain.
+    pub(crate) fn is_guest(&self, system: &dyn System, domain: &Domain) -> bool {
+        let state = self;
+        domain.id != 0 && !is_service_domain(domain, &ThisHost { system, state })
+    }
+}
+
+struct ThisHost<'a> {
+    system: &'a dyn System,
+    state: &'a HostState,
+}
+
+impl ServiceFacts for ThisHost<'_> {
+    fn domains(&self) -> &[Domain] {
+        &self.state.domains
+    }
+
+    fn has_entry(&self, name: &str) -> bool {
+        name.parse().is_ok_and(|domu| {
+            self.state.table.entry(&domu).is_some()
+                || self.state.table.faulty_line(&domu).is_some()
+                || self.state.status_file.state_entry(&domu).is_some()
+        })
+    }
+
+    fn is_on_drbd(&self, domain: &Domain) -> bool {
+        let mut configs = self.state.all_configs(self.system).iter();
+        let mut running = self.state.domains_with_disks(self.system);
+        configs.any(|it| it.domu.as_str() == domain.name && it.all_resources().next().is_some())
+            || running
+                .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskSnapshot::is_on_drbd))
+    }
+
+    fn is_driver_domain(&self, domain: &Domain) -> bool {
+        let mut stored = self.state.stored_configs_of_all_domains(self.system).iter();
+        stored.any(|it| it.id == Some(domain.id) && it.is_driver_domain)
+    }
+}
