@@ -1,8 +1,10 @@
 use super::testing::{TestHosts, host, no_answer, web};
 use super::*;
 use crate::core::drbd::{Connection, Disk, Replication, Role};
+use crate::core::host_facts::lock_holder::LockHolder;
+use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};
 use crate::core::inventory::{ConfigSummary, Reachability};
-use crate::core::migration::testing::pair;
+use crate::core::migration::testing::{end, pair};
 use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::status_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
 use crate::core::words::advice::Advice;
@@ -205,6 +207,23 @@ fn a_migration_is_interrupted_when_no_process_works_on_it() {
     let fleet = hosts.asked("alpha", &[]);
     assert_eq!(line(&fleet), "migrating [alpha] ok");
     assert!(problems(&fleet).is_empty());
+}
+
+#[test]
+fn a_domu_that_is_down_behind_a_suspended_command_is_critical() {
+    for (state, is_critical) in [(Running, false), (Suspended, true)] {
+        let mut snapshot = end("alpha");
+        snapshot.domu_lock_holder = Some(LockHolder {
+            state,
+            pid: Some(4242),
+            ..LockHolder::running("xen-migrate restart web")
+        });
+        let mut hosts = TestHosts::pair();
+        hosts.on("alpha").busy_domus.push(web());
+        hosts.on("alpha").snapshots.push(snapshot);
+        let fleet = hosts.asked("alpha", &[]);
+        assert_eq!(fleet.domu(&web()).is_critical(), is_critical, "{state:?}");
+    }
 }
 
 #[test]
