@@ -110,7 +110,6 @@ fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
         if !(replica.is_connected()
             && replica.is_up_to_date()
             && are_peers_at_rest
-            && !host.is_verifying(&job.resource)
             && replica.suspended.is_empty())
         {
             return Err(host.state_as_obstacle(&job.resource));
