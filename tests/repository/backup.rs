@@ -75,6 +75,7 @@ fn backup() -> String {
     let script = SCRIPT
         .replace("\"/dev/", "\"dev/")
         .replace("\"/var/", "\"var/")
+        .replace("\"/run/", "\"")
         .replace("\"/sys/", "\"sys/");
     format!("set -- web backup\n{script}")
 }
@@ -142,6 +143,22 @@ fn a_failed_backup_keeps_the_last_one_and_leaves_no_snapshot() {
         assert!(!has_snapshot(&host), "{step}");
     }
     assert!(!host.succeeds(&backup(), "lvremove"));
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn a_killed_backup_does_not_block_the_next_one() {
+    let host = host_of(&fleet("8.4"), STANDBY);
+    let killed = format!("sync() {{ kill -9 $$; }}\n{}", backup());
+    assert!(!host.succeeds(&killed, NO_STEP));
+    assert!(has_snapshot(&host));
+    assert!(host.succeeds(&backup(), NO_STEP));
+    assert!(!has_snapshot(&host));
+
+    // A volume of that name which the script has not made stays.
+    host.write("dev/vg0/web-backup", "foreign");
+    assert!(!host.succeeds(&backup(), NO_STEP));
+    assert_eq!(host.read("dev/vg0/web-backup"), "foreign");
 }
 
 #[test]

@@ -12,10 +12,17 @@ const TOOLS: &str = r#"
 step() { echo "$*" >>calls; [[ "$*" != "$FAILING"* ]]; }
 lvcreate() {
     step lvcreate "$(basename -- "${*: -1}")" || return
-    [[ $1 != --snapshot ]] || cp "$6" "dev/vg0/$5"
+    [[ $1 == --snapshot ]] || return 0
+    [[ ! -e "dev/vg0/$5" ]] && cp "$8" "dev/vg0/$5" && echo "  dev/vg0/$5" >>"@$7"
 }
-lvremove() { step lvremove && rm "$2"; }
-lvs() { step lvs && echo '  vg0'; }
+lvremove() { step lvremove && rm "$2" && sed -i "\, $2\$,d" @*; }
+lvs() {
+    step lvs || return
+    case $4 in
+        @*) [[ ! -e $4 ]] || cat "$4" ;;
+        *) echo '  vg0' ;;
+    esac
+}
 mkfs.ext4() { step mkfs; }
 mount() { step mount; }
 debootstrap() { step debootstrap; }
