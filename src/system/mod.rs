@@ -314,6 +314,11 @@ pub trait System {
 
     /// Writes a line to the system's log, for decisions that must be found later.
     fn log(&self, line: &str);
+
+    /// Whether what is printed goes into systemd's journal, as [`System::log`] does.
+    fn prints_to_journal(&self) -> bool {
+        false
+    }
 }
 
 /// The mode and owner of a file.

@@ -187,7 +187,9 @@ impl<'a> ConfigChecker<'a> {
         let line = msg!("{}: {}", domu.unwrap_or(file), result.describe());
         let is_fault = matches!(result, StartOutcome::Decided(Decision::Fault(_)));
         let stream = if is_fault { To::Err } else { To::Out };
-        context.console.print_message(stream, &line);
+        if !system.prints_to_journal() {
+            context.console.print_message(stream, &line);
+        }
         let last = self.round.boot_state.last_entry(file);
         if last.is_none_or(|last| last.outcome != result) {
             system.log(&line.english().replace('\n', "; "));

@@ -297,6 +297,14 @@ impl System for RealSystem {
         service::notify(state);
     }
 
+    /// The variable is inherited, so it counts only if it names our standard output.
+    fn prints_to_journal(&self) -> bool {
+        let Ok(stdout) = rustix::fs::fstat(std::io::stdout()) else {
+            return false;
+        };
+        std::env::var("JOURNAL_STREAM") == Ok(format!("{}:{}", stdout.st_dev, stdout.st_ino))
+    }
+
     /// Sends a line to `/dev/log`, like syslog(3), but without the time, which the log adds. It is
     /// no error if there is no log.
     fn log(&self, line: &str) {

@@ -6,6 +6,7 @@ use fs2::FileExt;
 use sim::{Action, DiskForm, Quirk};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -123,6 +124,39 @@ fn the_service_manager_is_told() {
     let count = heard.recv(&mut buffer).unwrap();
     let said = String::from_utf8_lossy(&buffer[..count]).into_owned();
     assert!(said.starts_with("READY=1\n"), "{said}");
+}
+
+#[test]
+fn the_journal_has_each_decision_once() {
+    for is_journal in [true, false] {
+        let hosts = Hosts::pair_8_4();
+        stop_web(&hosts);
+        let dev = hosts.folder.root(A).join("dev");
+        std::fs::create_dir_all(&dev).unwrap();
+        let log = UnixDatagram::bind(dev.join("log")).unwrap();
+        let path = hosts.temp.path().join("stdout");
+        let stdout = File::create(&path).unwrap();
+        let (device, inode) = (
+            stdout.metadata().unwrap().dev(),
+            stdout.metadata().unwrap().ino(),
+        );
+        // A program whose output is redirected still inherits the variable.
+        let stream = format!("{device}:{}", if is_journal { inode } else { inode + 1 });
+        let mut daemon = hosts
+            .folder
+            .command(A, &["xen-drbd-auto", "daemon", "--start"]);
+        let status = daemon.env("JOURNAL_STREAM", stream).stdout(stdout).status();
+        assert!(status.unwrap().success());
+
+        log.set_nonblocking(true).unwrap();
+        let (mut logged, mut buffer) = (String::new(), [0; 1024]);
+        while let Ok(count) = log.recv(&mut buffer) {
+            logged += &String::from_utf8_lossy(&buffer[..count]);
+        }
+        assert_eq!(logged.matches("web: started").count(), 1, "{logged}");
+        let printed = std::fs::read_to_string(&path).unwrap();
+        assert_eq!(printed.contains("web: started"), !is_journal, "{printed}");
+    }
 }
 
 /// Starts a daemon on A that waits for `web`, while B is off. `left` is appended to the shell

@@ -35,7 +35,9 @@ pub(crate) fn boot_state_for_update(system: &dyn System, console: &dyn Console) 
             "{damage}\n  {kept}\n  If a start was interrupted: {}",
             OwnCommand::Check
         );
-        console.say(To::Err, &text);
+        if !system.prints_to_journal() {
+            console.say(To::Err, &text);
+        }
         system.log(&text);
         BootState::default()
     })
