@@ -1,5 +1,5 @@
 //! Begins and ends the [maintenance of the cluster](crate::core::cluster::maintenance) on this host.
-//! It outlasts a reboot, and each host ends it by itself.
+//! It outlasts a reboot unless the disk is full, and each host ends it by itself.
 
 use super::stalled_writes;
 use crate::core::cluster::config::HOSTS_AGENT;
@@ -14,33 +14,79 @@ use crate::system::System;
 use std::time::Duration;
 
 const TIMER: &str = "xen-drbd-cluster-maintenance.timer";
-const TIMER_FILE: &str = "/etc/systemd/system/xen-drbd-cluster-maintenance.timer";
-const SERVICE_FILE: &str = "/etc/systemd/system/xen-drbd-cluster-maintenance.service";
-const DROP_IN: &str = "/etc/systemd/system/pacemaker.service.d/xen-drbd-maintenance.conf";
+const SERVICE: &str = "xen-drbd-cluster-maintenance.service";
+const DROP_IN: &str = "pacemaker.service.d/xen-drbd-maintenance.conf";
+
+/// Where the files of a maintenance are kept.
+struct Place {
+    units: &'static str,
+    state: &'static str,
+    systemctl_options: &'static [&'static str],
+}
+
+const ON_DISK: Place = Place {
+    units: "/etc/systemd/system",
+    state: cluster_maintenance::PATH,
+    systemctl_options: &["--now"],
+};
+
+/// For a host whose disk is full. Mostly `/etc` is then as full as `/var`.
+const UNTIL_BOOT: Place = Place {
+    units: "/run/systemd/system",
+    state: cluster_maintenance::RUNTIME_PATH,
+    systemctl_options: &["--runtime", "--now"],
+};
+
+impl Place {
+    fn unit(&self, name: &str) -> String {
+        format!("{}/{name}", self.units)
+    }
+
+    fn switch_timer(&self, system: &dyn System, verb: &str) -> Result<(), Message> {
+        let words = [&[verb], self.systemctl_options, &[TIMER]].concat();
+        run(system, "systemctl", &words)
+    }
+
+    fn write(&self, system: &dyn System, maintenance: &ClusterMaintenance) -> Result<(), Message> {
+        let timer = "[Timer]\nOnActiveSec=1min\nOnUnitActiveSec=1min\nAccuracySec=1s\n[Install]\nWantedBy=timers.target\n";
+        write_unit_file(system, &self.unit(TIMER), timer)?;
+        let service = format!("[Service]\nType=oneshot\nExecStart={HOSTS_AGENT} {END_IF_DUE}\n");
+        write_unit_file(system, &self.unit(SERVICE), &service)?;
+        let conditions = format!(
+            "[Unit]\nConditionPathExists=!{}\nConditionPathExists=!{}\n",
+            ON_DISK.state, UNTIL_BOOT.state
+        );
+        write_unit_file(system, &self.unit(DROP_IN), &conditions)?;
+        // The timer comes first, so that no maintenance is ever without an end.
+        self.switch_timer(system, "enable")?;
+        cluster_maintenance::save(system, self.state, maintenance)
+    }
+
+    fn has_timer(&self, system: &dyn System) -> bool {
+        exists(system, &self.unit(TIMER))
+    }
+}
 
 pub(crate) fn begin(system: &dyn System, time: Duration, reason: &str) -> Result<(), Message> {
-    let timer = "[Timer]\nOnActiveSec=1min\nOnUnitActiveSec=1min\nAccuracySec=1s\n[Install]\nWantedBy=timers.target\n";
-    write_unit_file(system, TIMER_FILE, timer)?;
-    let service = format!("[Service]\nType=oneshot\nExecStart={HOSTS_AGENT} {END_IF_DUE}\n");
-    write_unit_file(system, SERVICE_FILE, &service)?;
-    let condition = format!(
-        "[Unit]\nConditionPathExists=!{}\n",
-        cluster_maintenance::PATH
-    );
-    write_unit_file(system, DROP_IN, &condition)?;
-    // The timer comes first, so that no maintenance is ever without an end.
-    run(system, "systemctl", &["enable", "--now", TIMER])?;
-
     let until = Moment::from(system.now() + time);
-    system.log(&format!(
-        "maintenance of the cluster until {until}: {reason}"
-    ));
     let maintenance = ClusterMaintenance {
         until,
         reason: reason.to_string(),
         is_end_unknown: false,
     };
-    cluster_maintenance::save(system, &maintenance)?;
+    match ON_DISK.write(system, &maintenance) {
+        Ok(()) => delete(system, UNTIL_BOOT.state)?,
+        Err(why) => {
+            UNTIL_BOOT.write(system, &maintenance)?;
+            system.log(&format!(
+                "a reboot ends the maintenance here: {}",
+                why.english()
+            ));
+        }
+    }
+    system.log(&format!(
+        "maintenance of the cluster until {until}: {reason}"
+    ));
     run(system, "systemctl", &["stop", "pacemaker"])
 }
 
@@ -58,8 +104,9 @@ pub(super) fn end_if_due(context: Context<'_>) -> Result<(), Message> {
 }
 
 pub(crate) fn end(system: &dyn System) -> Result<(), Message> {
-    delete(system, cluster_maintenance::PATH)?;
-    if exists(system, TIMER_FILE) {
+    delete(system, ON_DISK.state)?;
+    delete(system, UNTIL_BOOT.state)?;
+    if ON_DISK.has_timer(system) || UNTIL_BOOT.has_timer(system) {
         system.log("maintenance of the cluster ended");
         // If this fails, the timer tries again.
         run(system, "systemctl", &["start", "pacemaker"])?;
@@ -68,12 +115,15 @@ pub(crate) fn end(system: &dyn System) -> Result<(), Message> {
 }
 
 pub(crate) fn remove_files(system: &dyn System) -> Result<(), Message> {
-    if !exists(system, TIMER_FILE) {
-        return Ok(());
+    for place in [UNTIL_BOOT, ON_DISK]
+        .iter()
+        .filter(|it| it.has_timer(system))
+    {
+        delete(system, place.state)?;
+        delete(system, &place.unit(DROP_IN))?;
+        place.switch_timer(system, "disable")?;
+        delete(system, &place.unit(SERVICE))?;
+        delete(system, &place.unit(TIMER))?;
     }
-    delete(system, cluster_maintenance::PATH)?;
-    delete(system, DROP_IN)?;
-    run(system, "systemctl", &["disable", "--now", TIMER])?;
-    delete(system, SERVICE_FILE)?;
-    delete(system, TIMER_FILE)
+    Ok(())
 }
