@@ -108,7 +108,7 @@ pub(super) fn inspect(
     };
     host.peers = known_hosts(system, &host);
     host.last_fills = fill::last_fills(system, &host.jobs);
-    host.connections = verify::connections(system, &host.jobs)?;
+    host.connections = verify::connections(system, &host)?;
     add_files(system, &mut host)?;
     add_metadata(system, &mut host);
     host.inconsistent_volumes = inconsistent_volumes(system, &host);

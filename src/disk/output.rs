@@ -34,7 +34,7 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
                 replaced.command
             ));
         }
-        print_volumes(context, planned);
+        print_volumes(context, planned, survey);
         for remark in remarks(job, survey) {
             context.out(msg!("  {}", remark));
         }
@@ -173,7 +173,10 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
             ),
             None => msg!("Add {} with {}, filled with zeros:", resource, disk.size),
         },
-        DiskWork::Grow(size) => msg!("Grow {} to {}:", resource, size),
+        DiskWork::Grow(size) => match size_of_first_volume(job, survey).filter(|it| it < size) {
+            Some(now) => msg!("Grow {} by {} to {}:", resource, Size(size.0 - now.0), size),
+            None => msg!("Grow {} to {}:", resource, size),
+        },
         DiskWork::Move(Relocation {
             from,
             is_cleanup: true,
@@ -203,14 +206,22 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
     }
 }
 
-fn print_volumes(context: Context<'_>, planned: &PlannedJob) {
+fn print_volumes(context: Context<'_>, planned: &PlannedJob, survey: &Survey) {
     for (host, step) in &planned.volume_tasks {
         context.out(match step {
             DiskStep::CreateVolume(name, size) => {
                 msg!("  {}: create the volume {} with {}", host, name, size)
             }
             DiskStep::ExtendVolume(name, size) => {
-                msg!("  {}: extend the volume {} to {}", host, name, size)
+                let volume = survey.find(host).and_then(|it| it.volume(name));
+                let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
+                msg!(
+                    "  {}: extend the volume {} by {} to {}",
+                    host,
+                    name,
+                    more,
+                    size
+                )
             }
             DiskStep::LeaveBehind(name) => {
                 msg!("  {}: keep the old {} under another name", host, name)

@@ -1,7 +1,7 @@
 //! Lets LVM and `drbdadm` judge a plan on each of its hosts, before anything changes.
 
 use super::hosts::DiskHosts;
-use super::inspect::read_dump;
+use super::inspect::{read_drbd, read_dump};
 use super::serve::DiskOrder;
 use super::steps::{check_is_as_meant, output_of};
 use super::{lvm, refused};
@@ -10,6 +10,7 @@ use crate::core::disk::conf_text::{statements, with_replacements};
 use crate::core::disk::edit::{FileChange, FileText};
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::plan::DiskPlan;
+use crate::core::disk::removal::Removal;
 use crate::core::disk::survey::DRBD_CONF;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::Message;
@@ -40,6 +41,15 @@ pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
                 hosts.order(&host.host, &order).map_err(refused)?;
             }
         }
+    }
+    Ok(())
+}
+
+/// For `cancel` and `remove`, which change only hosts that can rehearse.
+pub(super) fn rehearse_removal(hosts: &DiskHosts<'_>, removal: &Removal) -> CommandResult<()> {
+    for (host, steps) in &removal.steps {
+        let order = DiskOrder::Rehearse(Box::new(removal.job.clone()), steps.clone());
+        hosts.order(host, &order).map_err(refused)?;
     }
     Ok(())
 }
@@ -76,7 +86,18 @@ fn check_conf(system: &dyn System, job: &DiskJob, change: &FileChange) -> Result
     call.args.splice(0..0, ["-c".to_string(), "-".to_string()]);
     call.stdin = Input::Bytes(text.to_bytes());
     let us = hostname::host(system)?;
-    let (_, layout) = read_dump(system, &us, system.run(&call)?)?;
+    let (changed, layout) = read_dump(system, &us, system.run(&call)?)?;
+    for dangling in &changed.conf.dangling_resync_afters {
+        // An older mistake must not hold up a repair. `status` reports it.
+        let (present, _) = read_drbd(system, &us)?;
+        if !present.conf.dangling_resync_afters.contains(dangling) {
+            return Err(msg!(
+                "{} has resync-after {}, which would be missing there, so drbdadm would refuse every typed command. Remove that option on all hosts first.",
+                dangling.resource,
+                dangling.missing
+            ));
+        }
+    }
     check_is_as_meant(job, &us, &layout)
 }
 

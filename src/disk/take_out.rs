@@ -2,7 +2,7 @@
 
 use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
-use super::{output, unchanged};
+use super::{output, rehearsal, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
@@ -61,6 +61,9 @@ fn carry_out(
     consent: DiskConsent,
 ) -> CommandResult {
     let context = hosts.context;
+    for removal in removals {
+        rehearsal::rehearse_removal(hosts, removal).map_err(unchanged)?;
+    }
     for removal in removals {
         print_plan(hosts, removal);
     }

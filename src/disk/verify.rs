@@ -4,7 +4,7 @@ use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
-use crate::core::disk::survey::Survey;
+use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::Site;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
@@ -89,7 +89,12 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
     if !is_under_way && hosts.survey.is_verifying(job) {
         await_end(hosts, job, site)?;
     }
-    let connections = hosts.survey.connections(job);
+    let Some(connections) = hosts.survey.connections(job) else {
+        return Err(failed(msg!(
+            "No TCP connection of {} is seen at the ports of drbd.conf, so a comparison could be cut short unnoticed. Until it is done, DRBD must use TCP and those ports.",
+            resource
+        )));
+    };
     if !is_under_way {
         // DRBD 8.4 can grow at a connect on only one host, which marks the new space. A verify
         // would break the connection when it gets there.
@@ -107,7 +112,8 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
         .peers
         .iter()
         .all(|it| it.is_client() || it.is_in_sync());
-    if are_in_sync && replica.is_up_to_date() && hosts.survey.connections(job) == connections {
+    let has_kept_connections = hosts.survey.connections(job) == Some(connections);
+    if are_in_sync && replica.is_up_to_date() && has_kept_connections {
         return Ok(());
     }
     Err(failed(msg!(
@@ -147,10 +153,11 @@ fn as_failure(why: Note) -> Failure {
 /// The TCP connections of each growing disk, by the id of its job.
 pub(super) fn connections(
     system: &dyn System,
-    jobs: &[DiskJob],
+    host: &HostDisks,
 ) -> Result<BTreeMap<u32, BTreeSet<String>>, Message> {
     let growing = Vec::from_iter(
-        jobs.iter()
+        host.jobs
+            .iter()
             .filter(|it| matches!(it.work, DiskWork::Grow(_))),
     );
     let mut found = BTreeMap::new();
@@ -164,8 +171,11 @@ pub(super) fn connections(
     }
     let table = String::from_utf8_lossy(&table);
     for job in growing {
-        let ports = Vec::from_iter(job.sites.iter().map(|site| site.address.port()));
-        found.insert(job.id, established(&table, &ports));
+        // A `connection` of DRBD 9 may have other ports than its hosts.
+        let ports = host
+            .own_layout(&job.resource)
+            .map_or(&[][..], |it| &it.ports);
+        found.insert(job.id, established(&table, ports));
     }
     Ok(found)
 }

@@ -1,6 +1,8 @@
 //! Makes the messages of DRBD's tools fit to be shown, logged and sent to other hosts. Whatever
 //! quotes them takes them from [`lines`], because they can have the `shared-secret`.
 
+use crate::core::words::names::unique;
+
 /// The words behind which drbdadm may print a secret. A secret can have spaces and quotes, so its
 /// end cannot be told, and the whole rest of the line is hidden.
 const BEFORE_SECRET: [&str; 5] = [
@@ -22,6 +24,27 @@ pub(crate) fn lines(text: &str) -> Vec<String> {
         .filter(|line| !line.is_empty() && !line.starts_with("modinfo: ERROR: "))
         .map(without_secret)
         .collect()
+}
+
+/// A `resync-after` that names a resource which this host lacks. In a script drbdadm only warns of
+/// it. At a terminal it refuses every command, for any resource.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DanglingResyncAfter {
+    pub resource: String,
+    pub missing: String,
+}
+
+/// Reads them from drbdadm's warnings, each of which has two lines.
+pub(crate) fn dangling_resync_afters(stderr: &str) -> Vec<DanglingResyncAfter> {
+    let read = |pair: &[String]| {
+        let (_, resource) = pair[0].strip_suffix(':')?.rsplit_once("in resource ")?;
+        let (missing, _) = pair[1].split_once("' mentioned in 'resync-after'")?;
+        Some(DanglingResyncAfter {
+            resource: resource.to_string(),
+            missing: missing.strip_prefix("resource '")?.to_string(),
+        })
+    };
+    unique(lines(stderr).windows(2).filter_map(read))
 }
 
 fn without_secret(line: &str) -> String {

@@ -147,8 +147,13 @@ pub fn configuration(
         // 8.3 prints this when drbd.conf has no resource; later versions dump an empty <config>.
         return Ok(ParsedDrbdConf::default());
     }
-    dump_xml::parse_dump(&stdout_if_ok(&call, output)?, host)
-        .map_err(|what| not_understood(&call.to_string(), &what))
+    let dangling_resync_afters = messages::dangling_resync_afters(&output.stderr);
+    let conf = dump_xml::parse_dump(&stdout_if_ok(&call, output)?, host)
+        .map_err(|what| not_understood(&call.to_string(), &what))?;
+    Ok(ParsedDrbdConf {
+        dangling_resync_afters,
+        ..conf
+    })
 }
 
 /// The full version of the module, as `/proc/drbd` has it.

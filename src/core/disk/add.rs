@@ -217,8 +217,8 @@ fn options(host: &HostDisks) -> Vec<ConfOption> {
     if common("verify-alg").is_none() {
         options.push(("net", "verify-alg", "crc32c".to_string()));
     }
-    for option in undecided_options(|name| common(name).is_some()) {
-        options.push(("disk", option.name, option.ours.to_string()));
+    for option in undecided_options(host.version, |name| common(name).is_some()) {
+        options.push((option.section, option.name, option.ours.to_string()));
     }
     if common("allow-two-primaries").is_some() {
         options.push(("net", "allow-two-primaries", "no".to_string()));

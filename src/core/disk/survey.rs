@@ -587,13 +587,15 @@ impl Survey {
         hosts.any(|host| host.is_verifying(&job.resource))
     }
 
-    /// They differ after DRBD has connected anew.
-    pub(crate) fn connections(&self, job: &DiskJob) -> BTreeSet<String> {
-        let of_hosts = self
-            .hosts
-            .iter()
-            .filter_map(|it| it.connections.get(&job.id));
-        of_hosts.flatten().cloned().collect()
+    /// They differ after DRBD has connected anew. `None`: a host sees none, or no host tells.
+    pub(crate) fn connections(&self, job: &DiskJob) -> Option<BTreeSet<String>> {
+        let sites = job.sites.iter().filter(|site| site.has_disks());
+        let hosts = sites.filter_map(|site| self.find(&site.host));
+        let of_hosts = Vec::from_iter(hosts.filter_map(|it| it.connections.get(&job.id)));
+        if of_hosts.is_empty() || of_hosts.iter().any(|it| it.is_empty()) {
+            return None;
+        }
+        Some(of_hosts.into_iter().flatten().cloned().collect())
     }
 
     /// The site of the Primary, or else the first with a disk.

@@ -43,6 +43,7 @@ use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{ResourceConfig, UnusableResource};
 use crate::core::inventory::AfterSplitBrain;
 use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::drbd::messages::DanglingResyncAfter;
 use elements::{DumpOptions, children_named, descendants_named};
 use local_resource::LocalResource;
 use roxmltree::{Document, Node};
@@ -77,6 +78,8 @@ pub struct ParsedDrbdConf {
     /// At boot `drbd.service` waits for a peer without limit, which is the default. It is false as
     /// soon as any part of drbd.conf sets a limit with `wfc-timeout` (drbd.conf(5)).
     pub waits_at_boot: bool,
+    /// They come from drbdadm's warnings, and not from the dump.
+    pub dangling_resync_afters: Vec<DanglingResyncAfter>,
 }
 
 /// Reads a dump; `host` is this host's `uname -n`. `Err` says why it is not a dump.

@@ -24,12 +24,14 @@ writes_on a
 volume_has_all a b
 
 say "--- a resync under a reader, with our options and with DRBD's defaults"
+on a 'drbdsetup show web'
+gives 0 c-max-rate max-buffers
 measures_a_resync web
 ours=$rate
 # From here on the resource is like one that was made by hand.
-together 'a b' 0 'sed -i "/c-min-rate/d; /c-fill-target/d" /etc/drbd.d/web.res && drbdadm adjust web && sync'
+together 'a b' 0 'sed -i "/c-min-rate/d; /c-fill-target/d; /c-max-rate/d; /max-buffers/d" /etc/drbd.d/web.res && drbdadm adjust web && sync'
 measures_a_resync web
-say "ours: $ours KiB/s, DRBD's defaults: $rate KiB/s"
+say "ours: $ours KiB/s, DRBD's defaults: $rate KiB/s, ratio $(awk "BEGIN { printf \"%.1f\", $ours / ($rate + 0.001) }")"
 
 say "--- a host with sectors of 4 KiB, and a backup's snapshot, are refused"
 # shellcheck disable=SC2016
@@ -84,7 +86,7 @@ writes_on a
 boots_with_volumes c
 on a "$move"
 gives 0 lvremove
-on a '! drbdsetup show web | grep c-min-rate'
+on a '! drbdsetup show web | grep -E "c-min-rate|c-max-rate|max-buffers"'
 gives 0
 volume_has_all a c
 
@@ -105,4 +107,4 @@ came_up_on a
 ran_once
 
 # This comes last, so that a slow machine hides nothing else.
-[ "$ours" -ge $((3 * rate)) ] || fail "our options give $ours KiB/s, and the defaults $rate"
+[ "$ours" -ge $((${least_ratio:-3} * rate)) ] || fail "our options give $ours KiB/s, and the defaults $rate"

@@ -11,7 +11,7 @@ gives 0
 
 measures_a_resync web idle
 say "measured: our options without a reader: $rate KiB/s"
-# The first pair is DRBD's default.
+# The first pair is DRBD's default. The two ceilings stay ours, and these hosts reach neither.
 for options in '250k 50k' '250k 1M' '20M 50k' '4M 1M' '20M 1M' '20M 4M'; do
 	read -r floor target <<<"$options"
 	in_the_pair everywhere "drbdadm disk-options --c-min-rate=$floor --c-fill-target=$target web"

@@ -225,6 +225,27 @@ impl Fleet {
         Ok(fleet)
     }
 
+    /// What `drbdadm` warns of in a script: each `resync-after` that names no resource of the host.
+    pub fn drbd_conf_warnings(&self, host: &str) -> String {
+        let files = self.parse_resource_files(host).unwrap_or_default();
+        let mut warnings = String::new();
+        for (name, file) in &files {
+            let Some(after) = file.options.get("resync-after") else {
+                continue;
+            };
+            let place = match files.get(after.split('/').next().unwrap_or_default()) {
+                Some(other) if other.hosts.contains_key(host) => continue,
+                Some(_) => " on this host",
+                None => "",
+            };
+            warnings += &format!(
+                "{}:1: in resource {name}:\n\tresource '{after}' mentioned in 'resync-after' option is not known{place}.\n",
+                file.path
+            );
+        }
+        warnings
+    }
+
     pub(crate) fn has_readable_files(&self, host: &str) -> bool {
         !self.has_storage || self.parse_resource_files(host).is_ok()
     }
@@ -297,7 +318,8 @@ impl Fleet {
                 .map_or(Fencing::DontCare, |it| it.as_str().into());
             conf.quorum = file.options.get("quorum").is_some_and(|it| it != "off");
             conf.rates = file.options.clone();
-            conf.rates.retain(|name, _| name.starts_with("c-"));
+            conf.rates
+                .retain(|name, _| name.starts_with("c-") || name == "max-buffers");
             conf.verifies |= file.options.contains_key("verify-alg");
         }
         replica.file = Some(file.clone());

@@ -213,7 +213,10 @@ pub fn dump_xml(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed 
         if all {
             out += "</config>\n";
         }
-        Printed::ok(out)
+        Printed {
+            err: f.drbd_conf_warnings(ctx.host),
+            ..Printed::ok(out)
+        }
     })
 }
 
@@ -228,7 +231,10 @@ pub fn dump_xml_of_input(ctx: &Ctx<'_>, generation: DrbdVersion) -> Printed {
         .iter()
         .filter(|it| it.is_in_file_of(ctx.host));
     let resources = String::from_iter(own.map(|it| xml_one(&fleet, ctx.host, generation, it)));
-    Printed::ok(format!("<config file=\"STDIN\">\n{resources}</config>\n"))
+    Printed {
+        err: fleet.drbd_conf_warnings(ctx.host),
+        ..Printed::ok(format!("<config file=\"STDIN\">\n{resources}</config>\n"))
+    }
 }
 
 fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) -> String {

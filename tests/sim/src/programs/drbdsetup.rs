@@ -69,6 +69,9 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             set_rates(ctx, generation, operands, &options)
         }
         "outdate" => ctx.lab.with(|f| outdate_minor(f, ctx.host, operands)),
+        "net-options" if matches!(options[..], [only] if only.starts_with("--max-buffers=")) => {
+            set_buffers(ctx, generation, operands, &options)
+        }
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
             code: 20,
@@ -76,6 +79,37 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             err: format!("drbdsetup: invalid command '{command}'\n"),
             signal: None,
         },
+    }
+}
+
+/// `net-options` takes a peer's node id on DRBD 9, and the addresses of both ends on 8.4.
+fn set_buffers(
+    ctx: &Ctx<'_>,
+    generation: DrbdVersion,
+    operands: &[&str],
+    options: &[&str],
+) -> Printed {
+    let operand = ctx.lab.with(|f| {
+        for resource in up(f, ctx.host) {
+            let end =
+                |host: &str| format!("ipv4:{}:{}", f.host(host).drbd_address(), resource.port);
+            for (peer, link) in &resource.on[ctx.host].peers {
+                if generation == DrbdVersion::V9 {
+                    if operands == [&resource.name, &resource.on[peer].node_id.to_string()] {
+                        return Some(resource.name.clone());
+                    }
+                } else if link.state != Connection::StandAlone
+                    && operands == [end(ctx.host), end(peer)]
+                {
+                    return Some(resource.volumes_on(ctx.host)[0].minor.to_string());
+                }
+            }
+        }
+        None
+    });
+    match operand {
+        Some(operand) => set_rates(ctx, generation, &[&operand], options),
+        None => Printed::fail(10, "Failure: (162) Invalid configuration request\n"),
     }
 }
 
@@ -96,10 +130,13 @@ fn set_rates(
         for option in options {
             match option.trim_start_matches('-').split_once('=') {
                 // These are the defaults, which `show` leaves out.
-                Some((name @ "c-min-rate", "250") | (name @ "c-fill-target", "100")) => {
-                    drop(rates.remove(name))
-                }
-                Some((name, value)) if name.starts_with("c-") => {
+                Some(
+                    (name @ "c-min-rate", "250")
+                    | (name @ "c-fill-target", "100")
+                    | (name @ "c-max-rate", "102400")
+                    | (name @ "max-buffers", "2048"),
+                ) => drop(rates.remove(name)),
+                Some((name, value)) if name.starts_with("c-") || name == "max-buffers" => {
                     drop(rates.insert(name.into(), value.into()))
                 }
                 _ => return Printed::fail(20, format!("{option} is not simulated\n")),
@@ -111,7 +148,15 @@ fn set_rates(
 
 fn rate_lines(replica: &Replica) -> String {
     let rates = replica.options.rates.iter();
+    let rates = rates.filter(|(name, _)| name.starts_with("c-"));
     String::from_iter(rates.map(|(name, value)| format!("                {name:16}\t{value};\n")))
+}
+
+fn buffers_line(replica: &Replica, indent: usize) -> String {
+    let buffers = replica.options.rates.get("max-buffers");
+    buffers.map_or(String::new(), |it| {
+        format!("{:indent$}max-buffers     \t{it};\n", "")
+    })
 }
 
 /// Runs a command that takes a minor with every version of DRBD.
@@ -535,6 +580,7 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
             out += "        _is_standalone;\n";
         }
         out += "        net {\n";
+        out += &buffers_line(replica, 12);
         let net = replica.options.net(peer);
         if net.protocol != Protocol::C {
             out += &format!("            protocol        \t{};\n", net.protocol);
@@ -546,8 +592,8 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
             out += &format!("            fencing         \t{};\n", net.fencing);
         }
         out += &format!("            _name           \t\"{peer}\";\n        }}\n");
-        if !replica.options.rates.is_empty() {
-            let rates = rate_lines(replica);
+        let rates = rate_lines(replica);
+        if !rates.is_empty() {
             out += &format!(
                 "        volume 0 {{\n            disk {{\n{rates}            }}\n        }}\n"
             );
@@ -568,6 +614,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
         .find(|(_, l)| l.state != Connection::StandAlone);
     if let Some((peer, _)) = connected {
         out += "    net {\n";
+        out += &buffers_line(replica, 8);
         if replica.options.two_primaries {
             out += "        allow-two-primaries\tyes;\n";
         }
