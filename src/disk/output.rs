@@ -13,7 +13,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, join, unique};
-use crate::core::words::size::Size;
+use crate::core::words::size::{MIB, Size};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -174,7 +174,11 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
             None => msg!("Add {} with {}, filled with zeros:", resource, disk.size),
         },
         DiskWork::Grow(size) => match size_of_first_volume(job, survey).filter(|it| it < size) {
-            Some(now) => msg!("Grow {} by {} to {}:", resource, Size(size.0 - now.0), size),
+            Some(now) => {
+                // As `--size +MORE` counts it.
+                let more = Size(size.0 - now.0 / MIB * MIB);
+                msg!("Grow {} by {} to {}:", resource, more, size)
+            }
             None => msg!("Grow {} to {}:", resource, size),
         },
         DiskWork::Move(Relocation {

@@ -27,6 +27,11 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
                 remove(lab, host, &format!("/proc/{pid}/{name}"));
             }
         }
+        ["systemctl", "enable", first, ..] if first.ends_with(".target") => {
+            for unit in &words[2..] {
+                lab.put(host, &format!("{ENABLED}/{unit}"), "");
+            }
+        }
         ["systemctl", "enable", name] => lab.put(host, &format!("{ENABLED}/{name}.service"), ""),
         ["systemctl", "disable", name] => remove(lab, host, &format!("{ENABLED}/{name}.service")),
         [

@@ -14,6 +14,9 @@ pub struct Installation {
     /// sbd is enabled or runs, although the cluster has no watchdog.
     pub has_stray_sbd: bool,
     pub lacks_watchdog_device: bool,
+    /// The watchdog that was set up, and the other one that sbd's device is now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_watchdog: Option<(String, String)>,
     /// The cluster has a watchdog, and softdog is loaded.
     pub has_softdog: bool,
     pub qdevice: Option<QdeviceReport>,
@@ -43,6 +46,18 @@ impl Installation {
             notes.push(mended_by_setup(msg!(
                 "there is no watchdog device, so Pacemaker cannot start"
             )));
+        }
+        if let Some((recorded, present)) = &self.changed_watchdog {
+            let what = msg!(
+                "sbd has the watchdog {} instead of {}, and that one may not reset the host",
+                present,
+                recorded
+            );
+            let advice = msg!(
+                "Blacklist the driver of {} in /etc/modprobe.d/, leave SBD_WATCHDOG_DEV at /dev/watchdog, and reboot the host.",
+                present
+            );
+            notes.push(Note::new(what, [Advice::Do(advice)]));
         }
         if self.has_softdog {
             let what =

@@ -27,6 +27,27 @@ pub(crate) struct WatchdogDevice {
     pub driver: Option<String>,
 }
 
+impl WatchdogDevice {
+    /// The text of [`MODULES_FILE`]. Its first line also records which watchdog was set up.
+    /// `identity` is what the driver calls itself, and is empty if sysfs does not tell.
+    pub(crate) fn modules_file(&self, identity: &str) -> String {
+        match &self.driver {
+            Some(driver) => format!("{driver}\n"),
+            None if identity.is_empty() => format!("{XEN_DRIVER}\n"),
+            None => format!("# {identity}\n{XEN_DRIVER}\n"),
+        }
+    }
+
+    /// The watchdog that was set up, and this one, if they differ. Linux numbers watchdogs in the
+    /// order in which their drivers are loaded, so that can happen at any boot.
+    pub(crate) fn change(&self, identity: &str, modules_file: &str) -> Option<(String, String)> {
+        let recorded = modules_file.lines().next()?.trim_start_matches("# ");
+        let present = self.driver.as_deref().unwrap_or(identity);
+        let has_changed = self.exists && !present.is_empty() && present != recorded;
+        has_changed.then(|| (recorded.to_string(), present.to_string()))
+    }
+}
+
 /// The text of [`SBD_SETTINGS`].
 pub(crate) struct SbdSettings(pub String);
 

@@ -303,7 +303,7 @@ pub fn resolve_resource(
             // replication.
             match owner(configured, path, |v| same_disk(&v.disk, path))? {
                 Some(name) => Err(format!(
-                    "{path} is the lower disk of the resource {name}; the domU would go around DRBD"
+                    "{path} is the lower disk of the resource {name}; the domU would go around DRBD, and if it has written there, the other replicas need a full resync"
                 )),
                 None => Ok(None),
             }

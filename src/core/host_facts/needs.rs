@@ -44,8 +44,25 @@ pub struct Needs {
     /// The MAC address of each network card. `None`: a config leaves it to `xl`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub macs: Vec<Option<String>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub console_ports: Vec<ConsolePort>,
     /// The CPUID that the domU has. It is only known after an inquiry.
     pub cpuid: Option<Cpuid>,
+}
+
+/// A port for VNC or SPICE, without which the domU's qemu does not start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsolePort {
+    pub address: String,
+    pub port: u64,
+}
+
+impl ConsolePort {
+    pub(crate) fn clashes_with(&self, other: &ConsolePort) -> bool {
+        let is_any =
+            |it: &ConsolePort| ["", "0.0.0.0", "::", "[::]"].contains(&it.address.as_str());
+        self.port == other.port && (self.address == other.address || is_any(self) || is_any(other))
+    }
 }
 
 impl Needs {

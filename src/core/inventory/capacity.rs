@@ -1,6 +1,7 @@
 //! What a host needs to start a domU, apart from its DRBD resources: memory, bridges and a config
 //! that boots. It is used to predict whether a failover would succeed.
 
+use crate::core::host_facts::needs::ConsolePort;
 use crate::core::storage::volumes::SharedVolume;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
@@ -58,6 +59,8 @@ pub struct DomuStartNeeds {
     /// The bridge and the MAC address of each network card that has a fixed one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cards: Vec<(String, String)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub console_ports: Vec<ConsolePort>,
     /// The domU is meant to stay on its host: it has no disk that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "is_left_out")]

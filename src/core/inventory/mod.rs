@@ -323,7 +323,8 @@ pub struct Health {
     /// The files of xen-drbd that cannot be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<DamagedFile>,
-    /// The config files that no start would use. Releases before 0.5.0 do not tell.
+    /// The config files that no start would use, and the mistakes in the host's own configuration.
+    /// Releases before 0.5.0 do not tell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub config_problems: Vec<HostProblem>,
     /// The domUs whose qemu belongs to a login session.

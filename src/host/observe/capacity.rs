@@ -150,6 +150,7 @@ impl HostState {
                 .iter()
                 .flat_map(Settings::cards_with_mac)
                 .collect(),
+            console_ports: needs.console_ports.clone(),
             stays_on_its_host: why_unmanaged(disks).is_some(),
         }
     }

@@ -21,10 +21,17 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemon
         .corosync
         .as_ref()
         .is_some_and(|it| it.has_qdevice_vote);
+    let watchdog = config.has_watchdog.then(|| watchdog_device(system));
     Installation {
         is_outdated: is_outdated(system, config),
         has_stray_sbd: !config.has_watchdog && uses_sbd_without_disk(system),
-        lacks_watchdog_device: config.has_watchdog && !watchdog_device(system).exists,
+        lacks_watchdog_device: watchdog.as_ref().is_some_and(|it| !it.exists),
+        changed_watchdog: watchdog.and_then(|it| {
+            it.change(
+                &watchdog_identity(system, &it),
+                &text_of(system, MODULES_FILE),
+            )
+        }),
         has_softdog: config.has_watchdog && has_softdog(system),
         qdevice: config.qdevice.as_ref().map(|qdevice| {
             let daemon = cluster_daemons::qdevice(system);
@@ -72,11 +79,7 @@ pub(crate) fn uses_sbd_without_disk(system: &dyn System) -> bool {
 
 pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
     let path = sbd_settings(system).device().to_string();
-    let name = match path.trim_start_matches("/dev/") {
-        "watchdog" => "watchdog0",
-        name => name,
-    };
-    let folder = format!("/sys/class/watchdog/{name}");
+    let folder = sysfs_folder(&path);
     let driver = if text_of(system, &format!("{folder}/identity")).trim() == XEN_DRIVER {
         Some(XEN_DRIVER.to_string())
     } else {
@@ -91,6 +94,19 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
         path,
         driver,
     }
+}
+
+pub(crate) fn watchdog_identity(system: &dyn System, device: &WatchdogDevice) -> String {
+    let text = text_of(system, &format!("{}/identity", sysfs_folder(&device.path)));
+    text.trim().to_string()
+}
+
+fn sysfs_folder(watchdog: &str) -> String {
+    let name = match watchdog.trim_start_matches("/dev/") {
+        "watchdog" => "watchdog0",
+        name => name,
+    };
+    format!("/sys/class/watchdog/{name}")
 }
 
 pub(super) fn text_of(system: &dyn System, path: &str) -> String {

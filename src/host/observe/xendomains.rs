@@ -109,6 +109,12 @@ impl Xendomains {
     }
 }
 
+/// The settings file that makes xendomains run a plain `xl migrate` at shutdown.
+pub(super) fn migration_set_in(system: &dyn System) -> Option<&'static str> {
+    let target = setting(system, "XENDOMAINS_MIGRATE")?;
+    (!target.value.is_empty()).then_some(target.file)
+}
+
 /// The config that the file `path` of the auto folder stands for: one that has this file or the
 /// target of this link, or else one after whose domU the file is named.
 fn find_config<'a>(
@@ -217,7 +223,7 @@ pub(super) fn file_name(path: &str) -> &str {
 }
 
 /// The path without symbolic links, or as it is if it cannot be resolved.
-fn resolved(system: &dyn System, path: &Path) -> String {
+pub(super) fn resolved(system: &dyn System, path: &Path) -> String {
     system
         .resolve(path)
         .unwrap_or_else(|_| path.display().to_string())

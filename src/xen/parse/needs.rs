@@ -4,7 +4,7 @@
 //! `b_info`, here called `build`, is its build info. `kind` is the guest type, such as `pv` or
 //! `hvm`. libxl leaves out most values that are at their default.
 
-use crate::core::host_facts::needs::Needs;
+use crate::core::host_facts::needs::{ConsolePort, Needs};
 use crate::core::words::xen::DomainDisk;
 use serde_json::Value;
 
@@ -52,9 +52,46 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         vnuma: items(&build["vnuma_nodes"]).next().is_some(),
         cached_disks: Some(cached_disks(config, kind, disks)),
         macs: items(&config["nics"]).map(mac).collect(),
+        console_ports: console_ports(config, kind),
         // The CPUID is not in the config, and is only read for an inquiry.
         cpuid: None,
     }
+}
+
+/// The ports on which qemu must listen (`libxl__build_device_model_args_new`).
+fn console_ports(config: &Value, kind: Option<&str>) -> Vec<ConsolePort> {
+    let hvm = &config["b_info"]["type.hvm"];
+    let vnc = match kind {
+        Some("hvm") => &hvm["vnc"],
+        _ => &config["vfbs"][0]["vnc"],
+    };
+    let mut ports = Vec::from_iter(vnc_port(vnc));
+    let spice = &hvm["spice"];
+    if is_true(&spice["enable"]) {
+        let numbers = ["port", "tls_port"].map(|key| spice[key].as_u64().unwrap_or(0));
+        for port in numbers.into_iter().filter(|port| *port > 0) {
+            let address = spice["host"].as_str().unwrap_or_default().to_string();
+            ports.push(ConsolePort { address, port });
+        }
+    }
+    ports
+}
+
+/// By default VNC is on, and takes any free port. `vnclisten` may end in the display.
+fn vnc_port(vnc: &Value) -> Option<ConsolePort> {
+    const PORT_OF_DISPLAY_0: u64 = 5900;
+    if vnc["enable"] == "False" || vnc["findunused"] != "False" {
+        return None;
+    }
+    let listen = vnc["listen"].as_str().unwrap_or("127.0.0.1");
+    let (address, display) = match listen.rsplit_once(':') {
+        Some((address, display)) => (address, display.parse().ok()?),
+        None => (listen, vnc["display"].as_u64().unwrap_or(0)),
+    };
+    Some(ConsolePort {
+        address: address.to_string(),
+        port: PORT_OF_DISPLAY_0.checked_add(display)?,
+    })
 }
 
 /// The MAC address of a card. Without `mac=`, `xl create -n` prints none, or zeros up to Xen 4.4.

@@ -4,7 +4,7 @@ use crate::core::cluster::watchdog::{MODULES_FILE, SBD_SETTINGS, SbdSettings, XE
 use crate::core::words::message::Message;
 use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
-    is_sbd_running, uses_sbd_without_disk, watchdog_device,
+    is_sbd_running, uses_sbd_without_disk, watchdog_device, watchdog_identity,
 };
 use crate::msg;
 use crate::pacemaker::units::{SBD_DROP_IN, sbd_text};
@@ -23,8 +23,8 @@ pub(super) fn prepare_device(system: &dyn System) -> Result<(), Message> {
             SBD_SETTINGS
         ));
     }
-    let driver = device.driver.as_deref().unwrap_or(XEN_DRIVER);
-    write(system, MODULES_FILE, format!("{driver}\n").as_bytes())
+    let modules = device.modules_file(&watchdog_identity(system, &device));
+    write(system, MODULES_FILE, modules.as_bytes())
 }
 
 pub(super) fn enable(system: &dyn System) -> Result<(), Message> {

@@ -76,6 +76,7 @@ impl Rehearsal {
         let hosts = RehearsedHosts::new(fleet);
         let mut restart_risks = restart::failing_starts(&hosts, &domus);
         restart_risks.extend(restart::shared_macs(&hosts, &domus));
+        restart_risks.extend(restart::shared_ports(&hosts, &domus));
         Rehearsal {
             restart_risks,
             ..Rehearsal::new(&hosts, guests)

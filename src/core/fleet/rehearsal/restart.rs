@@ -8,7 +8,7 @@ use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::ConfigSummary;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 
@@ -105,6 +105,43 @@ pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Ve
         }));
     }
     risks
+}
+
+/// The domUs that insist on one console port, and that some host could both run.
+pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+    let mut risks = Vec::new();
+    for inventory in &hosts.inventories {
+        let mut listeners = Vec::new();
+        for domu in domus {
+            let is_possible = domu
+                .on(&inventory.host)
+                .is_some_and(|on| on.can_start() || on.running_domain().is_some());
+            let needs = inventory
+                .capacity
+                .as_ref()
+                .and_then(|it| it.configs.get(&domu.name));
+            if let Some(needs) = needs.filter(|_| is_possible) {
+                listeners.extend(needs.console_ports.iter().map(|port| (&domu.name, port)));
+            }
+        }
+        for (domu, port) in &listeners {
+            let mut others = listeners.iter().filter(|(other, _)| other != domu);
+            let Some((other, _)) = others.find(|(_, other)| other.clashes_with(port)) else {
+                continue;
+            };
+            let what = msg!(
+                "it cannot run on one host with {}, because both insist on the console port {}",
+                other,
+                port.port
+            );
+            let advice = msg!("Give it vncunused=1 or a port of its own, and restart it.");
+            risks.push(RestartRisk {
+                domu: (*domu).clone(),
+                note: Note::new(what, [Advice::Do(advice)]),
+            });
+        }
+    }
+    unique(risks)
 }
 
 /// The host that runs the domU, or its home if it is down and should run.

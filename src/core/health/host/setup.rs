@@ -26,7 +26,14 @@ pub(super) fn check(
         findings.push(warning_of(facts, host, "damaged", &damaged.problem));
     }
     for problem in &health.config_problems {
-        findings.push(Finding::warning(host, "config", problem.what.clone()));
+        let advice = problem
+            .advice()
+            .map(|it| it.on(host).as_seen_from(&facts.here.host));
+        findings.push(Finding::warning(
+            host,
+            "config",
+            Note::new(problem.what.clone(), advice),
+        ));
     }
     // The qemu of such a domU belongs to a login session, so a shutdown of the host kills it before
     // the domU can migrate.

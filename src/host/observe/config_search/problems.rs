@@ -100,7 +100,8 @@ impl HostState {
     }
 
     /// A problem for each config with an error. Those at the `reported` paths are left out, and so
-    /// are those whose error one of the `snapshots` has.
+    /// are those whose error one of the `snapshots` has. The mistakes in the host's own
+    /// configuration come first.
     pub(crate) fn faulty_config_problems(
         &self,
         system: &dyn System,
@@ -114,7 +115,7 @@ impl HostState {
             reported.iter().any(|other| other == path)
                 || configs.any(|config| config.path == path && config.rivals.is_none())
         };
-        let mut problems = Vec::new();
+        let mut problems = self.setup_mistakes(system);
         for folder in FOLDERS {
             if let Err(why) = system.list(Path::new(folder))
                 && why.kind() != ErrorKind::NotFound

@@ -1,10 +1,16 @@
 //! Finds out which services are enabled on this host, from the links that enable them.
 
+use crate::core::drbd::ResourceConfig;
+use crate::core::words::names::ResourceName;
+use crate::host::observe::cluster_status;
 use crate::system::System;
 use std::path::Path;
 
 /// The folder with a link for each service that systemd starts at boot.
 const SYSTEMD_WANTS_FOLDER: &str = "/etc/systemd/system/multi-user.target.wants";
+
+/// Newer drbd-utils enable `drbd@NAME.target` here instead.
+const DRBD_WANTS_FOLDER: &str = "/etc/systemd/system/drbd-configured.target.wants";
 
 /// The services that bring up DRBD resources at boot, by the beginning of their names.
 pub(crate) const DRBD_BOOT_SERVICES: [&str; 3] = ["drbd", "pacemaker", "linstor"];
@@ -15,6 +21,39 @@ pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<b
     let enabled = system.list(Path::new(SYSTEMD_WANTS_FOLDER)).ok()?;
     let is_wanted = |name: &String| services.iter().any(|service| name.starts_with(service));
     Some(enabled.iter().any(is_wanted))
+}
+
+/// If resources are brought up one by one at boot: those that are not, each with its unit.
+pub(super) fn resources_without_unit<'a>(
+    system: &dyn System,
+    resources: &'a [ResourceConfig],
+) -> Vec<(&'a ResourceName, String)> {
+    let mut enabled = Vec::new();
+    for folder in [SYSTEMD_WANTS_FOLDER, DRBD_WANTS_FOLDER] {
+        enabled.extend(system.list(Path::new(folder)).unwrap_or_default());
+    }
+    let has = |start: &str| enabled.iter().any(|unit| unit.starts_with(start));
+    // Our own cluster leaves DRBD to the boot.
+    let has_other_cluster = || has("pacemaker") && cluster_status::our_config(system).is_none();
+    if !has("drbd@") || has("drbd.service") || has("linstor") || has_other_cluster() {
+        return Vec::new();
+    }
+    let with_unit = |it: &'a ResourceConfig| (&it.resource, unit_of(&it.resource));
+    let all = resources.iter().map(with_unit);
+    all.filter(|(_, unit)| !enabled.contains(unit)).collect()
+}
+
+/// The name is escaped as by `systemd-escape`. The unit would read a plain `-` as `/`.
+fn unit_of(resource: &ResourceName) -> String {
+    let mut instance = String::new();
+    for byte in resource.as_str().bytes() {
+        if byte.is_ascii_alphanumeric() || b"_.".contains(&byte) {
+            instance.push(char::from(byte));
+        } else {
+            instance += &format!("\\x{byte:02x}");
+        }
+    }
+    format!("drbd@{instance}.target")
 }
 
 /// Whether the evacuation is enabled, as a unit or else as an init script.

@@ -5,10 +5,12 @@
 //! * This file: our commands refuse a domU that Pacemaker or libvirt runs.
 //! * `warnings.rs`: the operator is warned of services that start the same domUs as we do.
 //! * `boot_services.rs`: which services are enabled.
+//! * `mistakes.rs`: what else is often set up wrongly.
 //!
 //! The CIB is the file with Pacemaker's configuration, and a "resource" here is one of Pacemaker.
 
 mod boot_services;
+mod mistakes;
 mod warnings;
 
 pub(crate) use boot_services::{DRBD_BOOT_SERVICES, evacuates_at_shutdown, starts_at_boot};

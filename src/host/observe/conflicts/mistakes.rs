@@ -1,0 +1,101 @@
+//! Ordinary mistakes in the set-up of a host. `check` and `status` both report them.
+
+use super::boot_services::resources_without_unit;
+use crate::core::inventory::HostProblem;
+use crate::core::storage::DiskKind;
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{ResourceName, join};
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::xendomains::{self, resolved};
+use crate::msg;
+use crate::system::{System, quoted};
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+impl HostState {
+    pub(crate) fn setup_mistakes(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = self.guests_below_drbd(system);
+        if let Some(file) = xendomains::migration_set_in(system) {
+            let what = msg!(
+                "with XENDOMAINS_MIGRATE, a shutdown migrates the domUs without checking DRBD"
+            );
+            let fix = Advice::Fix(format!("echo XENDOMAINS_MIGRATE= >> {file}"));
+            problems.push(HostProblem::new(what, Some(fix)));
+        }
+        let left_down = resources_without_unit(system, &self.drbd.conf.resources);
+        if !left_down.is_empty() {
+            let names = join(left_down.iter().map(|(name, _)| name), ", ");
+            let units = join(left_down.iter().map(|(_, unit)| quoted(unit)), " ");
+            let what = msg!("no unit brings up DRBD {} at boot", names);
+            let fix = Advice::Fix(format!("systemctl enable {units}"));
+            problems.push(HostProblem::new(what, Some(fix)));
+        }
+        for dangling in &self.drbd.conf.dangling_resync_afters {
+            let what = msg!(
+                "DRBD {} has resync-after {}, which is missing, so drbdadm refuses every typed command; remove that option from drbd.conf",
+                dangling.resource,
+                dangling.missing
+            );
+            problems.push(HostProblem::new(what, None));
+        }
+        problems
+    }
+
+    /// The running domains count, because a config may be corrected already, or be anywhere.
+    fn guests_below_drbd(&self, system: &dyn System) -> Vec<HostProblem> {
+        if self.domains.iter().all(|domain| domain.id == 0) {
+            return Vec::new();
+        }
+        let backing_devices = LazyCell::new(|| self.backing_devices(system));
+        let mut problems = Vec::new();
+        for (domain, disks) in self.domains_with_disks(system) {
+            for disk in disks {
+                if disk.is_writable_disk()
+                    && disk.kind() == DiskKind::NotOnDrbd
+                    && let Some(name) =
+                        backing_devices.get(&resolved(system, Path::new(&disk.target)))
+                {
+                    let what = msg!(
+                        "{} writes to {}, below DRBD {}, so the other replicas only seem UpToDate; they need a full resync, and its config needs the DRBD device",
+                        domain.name,
+                        disk.target,
+                        name
+                    );
+                    problems.push(HostProblem::new(what, self.full_resync(name)));
+                }
+            }
+        }
+        problems
+    }
+
+    /// The resource on each device, by its path without symbolic links.
+    fn backing_devices(&self, system: &dyn System) -> BTreeMap<String, &ResourceName> {
+        let mut devices = BTreeMap::new();
+        for configured in &self.drbd.conf.resources {
+            for volume in &configured.volumes {
+                devices.insert(
+                    resolved(system, Path::new(&volume.disk)),
+                    &configured.resource,
+                );
+            }
+        }
+        devices
+    }
+
+    /// `None`: it would overwrite a disk that another host is using.
+    fn full_resync(&self, name: &ResourceName) -> Option<Advice> {
+        if self
+            .drbd
+            .kernel_replica(name)
+            .is_some_and(|it| it.peer_is_primary())
+        {
+            return None;
+        }
+        let condition = msg!("it is shut down, and {} has its newest data", self.host);
+        Some(Advice::If(
+            condition,
+            format!("drbdadm invalidate-remote {name}"),
+        ))
+    }
+}
