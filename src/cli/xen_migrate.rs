@@ -73,6 +73,7 @@ Works at the domU's home and on its standby. Every host that could run it is
 asked first. Refused while one of them has it, while DRBD sees a Primary, and
 while its host still responds on the network: power that one off, and repeat.
 At a terminal it asks whether the host is switched off.
+If only the disk of that host has failed, it may stay on, and nothing is asked.
 Writes made on the dead host after the link was lost will be lost.
 The host then counts as dead until it answers: domUs start here without it.
 ALL also lets stalled domUs go on, and tells the cluster.
