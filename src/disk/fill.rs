@@ -4,14 +4,17 @@ use super::image;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
-use crate::host::act::services::{delete, exists, read, write};
+use crate::host::store::record::{Record, Rules};
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
 
 /// Without this file, the volume is filled from its beginning.
-fn path(job: &DiskJob) -> String {
-    format!("/var/lib/xen-migrate/filled/{}.json", job.resource)
+fn record(job: &DiskJob) -> Record<(u32, DiskStep)> {
+    Record::at(
+        format!("/var/lib/xen-migrate/filled/{}.json", job.resource),
+        Rules::CACHE,
+    )
 }
 
 pub(super) fn note_done(
@@ -19,19 +22,17 @@ pub(super) fn note_done(
     job: &DiskJob,
     step: &DiskStep,
 ) -> Result<(), Message> {
-    write(system, &path(job), &serde_json::to_vec(&(job.id, step))?)
+    record(job).save(system, &(job.id, step.clone()))
 }
 
 pub(super) fn forget(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
-    if exists(system, &path(job)) {
-        delete(system, &path(job))?;
-    }
-    Ok(())
+    record(job).remove(system)
 }
 
 pub(super) fn last_fills(system: &dyn System, jobs: &[DiskJob]) -> BTreeMap<u32, DiskStep> {
-    let last_of = |job| serde_json::from_slice(&read(system, &path(job)).ok()??).ok();
-    jobs.iter().filter_map(last_of).collect()
+    jobs.iter()
+        .filter_map(|job| record(job).known(system))
+        .collect()
 }
 
 /// A copy takes hours, in which a backup may replace the file.

@@ -5,7 +5,8 @@ use crate::core::stored::former_replica::{FormerReplica, last_move_number};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::observe::hostname;
-use crate::host::store::former_replicas;
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::record::IfFull;
 use crate::system::System;
 
 fn record_of_move(job: &DiskJob, from: &HostName) -> FormerReplica {
@@ -29,7 +30,7 @@ pub(super) fn remember(
     let Some(own) = job.site(&us) else {
         return Ok(());
     };
-    former_replicas::update(system, |all| {
+    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| {
         let mut records = Vec::new();
         if job.is_new(own) {
             all.retain(|it| it.resource != job.resource || !it.host.same_host(&us));
@@ -44,8 +45,7 @@ pub(super) fn remember(
             ..record_of_move(job, &old.host)
         }));
         for record in records {
-            all.retain(|it| it.resource != record.resource || it.host != record.host);
-            all.push(record);
+            record.put_into(all);
         }
         for record in all.iter_mut().filter(|it| it.resource == job.resource) {
             // The moves of a removed disk do not count for a new one of that name.
@@ -70,5 +70,5 @@ pub(super) fn remember_leaving(system: &dyn System, job: &DiskJob) -> Result<(),
         now_on: job.sites.iter().map(|site| site.host.clone()).collect(),
         ..record_of_move(job, &old.host)
     };
-    former_replicas::save(system, record)
+    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| record.put_into(all))
 }

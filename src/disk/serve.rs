@@ -14,7 +14,8 @@ use crate::core::words::stored_note::StoredMessage;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::{disk_jobs, growing_disks};
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::{disk_jobs, growing_disks, record};
 use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
 use crate::{msg, standby};
@@ -122,6 +123,10 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             with_domus,
             with_records,
         } => {
+            // What these lack is taken as permission.
+            FORMER_REPLICAS.require(system)?;
+            LAST_PRIMARIES.require(system)?;
+            disk_jobs::CANCELLED.require(system)?;
             let host = inspect::inspect(context, *with_domus, *with_records)?;
             return Ok(DiskAnswer::Host(Box::new(host)));
         }
@@ -148,14 +153,14 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             for job in jobs.iter().filter(|job| is_saved(system, job)) {
                 // Its host may be away, and has no other record that would tell it of this.
                 if job.follows.is_some() {
-                    disk_jobs::note_cancelled(system, job.id);
+                    disk_jobs::note_cancelled(system, job.id)?;
                 }
                 end_job(system, job)?;
             }
         }
         DiskOrder::Cancel(job) => {
             if is_saved(system, job) {
-                disk_jobs::note_cancelled(system, job.id);
+                disk_jobs::note_cancelled(system, job.id)?;
                 end_job(system, job)?;
             }
         }
@@ -182,13 +187,21 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
 
 /// An older release passes a job on without the keys that it does not know.
 fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
-    let saved = disk_jobs::read::<DiskJob>(system, &job.name());
+    let saved = disk_jobs::record::<DiskJob>(&job.name()).known(system);
     saved.is_some_and(|saved| (saved.id, saved.run) == (job.id, job.run))
 }
 
 fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
-    let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
+    let (us, mut others) = (hostname::host(system)?, Vec::new());
+    for name in disk_jobs::names(system) {
+        match disk_jobs::record(&name).read(system) {
+            Ok(other) => others.extend(other),
+            // Saving the job mends its file. Any other damaged job might clash.
+            Err(_) if jobs.iter().any(|job| job.name() == name) => {}
+            Err(why) => return Err(record::refusal(system, why)),
+        }
+    }
     for job in jobs {
         if let Some(other) = clashing_job(job, &us, &others) {
             return Err(msg!(
@@ -200,7 +213,7 @@ fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
         if verify::is_owed(system, job) || (job.is_watched && others.iter().any(is_unwatched)) {
             verify::watch(system, job, true)?;
         }
-        disk_jobs::save(system, &job.name(), job)?;
+        disk_jobs::record(&job.name()).save(system, job)?;
     }
     Ok(())
 }
@@ -241,7 +254,7 @@ fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
         system.log(&format!("disk {}: {}", job.resource, why.english()));
     }
     fill::forget(system, job)?;
-    disk_jobs::remove(system, &job.name())
+    disk_jobs::record::<DiskJob>(&job.name()).remove(system)
 }
 
 /// Nothing listens at the other end yet, so a refused connection is the good answer.

@@ -12,7 +12,8 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
-use crate::host::store::{dead_hosts, former_replicas, remembered_fleet};
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::{dead_hosts, remembered_fleet};
 use crate::system::System;
 
 /// Notes which of the guests that run here have a namesake.
@@ -116,7 +117,7 @@ fn own_guest<'a>(
         }
         disk_hosts.extend(configured.peers.iter().flat_map(hosts_of_section));
     }
-    for former in former_replicas::read(system) {
+    for former in FORMER_REPLICAS.known_entries(system) {
         if resources.contains(&former.resource) {
             disk_hosts.push(former.host);
         }

@@ -20,7 +20,8 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::{domu_notes, growing_disks, last_writers};
+use crate::host::store::declared::LAST_WRITERS;
+use crate::host::store::{domu_notes, growing_disks};
 use crate::system::System;
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
@@ -81,8 +82,8 @@ pub(crate) fn old_data_doubt_of(
     file: &ResourceConfig,
     others: &[&DomuSnapshot],
 ) -> Option<DiskDoubt> {
-    if let Some(record) = old_copies::find(system, replica, file) {
-        return Some(DiskDoubt::OldCopy(record));
+    if let Some(doubt) = old_copies::doubt(system, replica, file) {
+        return Some(doubt);
     }
     let here = domu_notes::read(system, domu).unwrap_or_default();
     let elsewhere = others.iter().filter_map(|there| there.notes.as_ref());
@@ -142,7 +143,7 @@ pub(super) fn unverified_disks(
         let mut theirs = others.iter().filter_map(|there| there.replica(name));
         let is_owed = growing_disks::owed_verify(system, name).is_some()
             || theirs.any(|it| it.owed_verify.is_some());
-        let last_writer = || last_writers::read(system).remove(name);
+        let last_writer = || LAST_WRITERS.known_entries(system).remove(name);
         found.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
     }
     found
@@ -153,8 +154,10 @@ pub(super) fn differing_writer(system: &dyn System, snapshot: &DomuSnapshot) -> 
     snapshot.replicas.iter().find_map(|here| {
         let name = &here.replica.resource;
         let is_owed = growing_disks::owed_verify(system, name).is_some();
-        match DiskDoubt::unverified(here, is_owed, || last_writers::read(system).remove(name))? {
-            DiskDoubt::Unverified(_, writer) => Some(writer),
+        match DiskDoubt::unverified(here, is_owed, || {
+            LAST_WRITERS.known_entries(system).remove(name)
+        })? {
+            DiskDoubt::Unverified(_, host) | DiskDoubt::UnknownWriter(_, host) => Some(host),
             _ => None,
         }
     })

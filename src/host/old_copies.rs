@@ -1,38 +1,62 @@
 //! The replicas of this host that `disk move` has replaced while it was dead. See
 //! [`crate::core::stored::former_replica`].
 
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::inventory::Inventory;
+use crate::core::inventory::{HostProblem, Inventory};
+use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, join};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
-use crate::host::store::{domu_notes, former_replicas};
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::domu_notes;
 use crate::msg;
 use crate::system::System;
 
-/// The record that says that this replica is an old copy.
-pub(crate) fn find(
+/// The doubt that this replica is an old copy.
+pub(crate) fn doubt(
     system: &dyn System,
     replica: &Replica,
     configured: &ResourceConfig,
-) -> Option<FormerReplica> {
-    let mut records = former_replicas::read(system);
+) -> Option<DiskDoubt> {
+    let mut records = match FORMER_REPLICAS.read(system) {
+        Ok(records) => records?,
+        // The other hosts never connect to an old copy again.
+        Err(_)
+            if links(replica, Some(configured))
+                .iter()
+                .all(DrbdLink::is_connected) =>
+        {
+            return None;
+        }
+        Err(why) => return Some(DiskDoubt::MaybeOldCopy(why)),
+    };
     records.retain(|it| it.resource == configured.resource);
     if records.is_empty() {
         return None;
     }
     let us = hostname::host(system).ok()?;
+    let mut records = records.into_iter();
     records
-        .into_iter()
         .find(|it| it.bars(&us, configured, Some(replica)))
+        .map(DiskDoubt::OldCopy)
+}
+
+/// The problem of a host that knows of its old copies only until it reboots.
+pub(crate) fn unsaved_problem(system: &dyn System) -> Option<HostProblem> {
+    FORMER_REPLICAS.spare_in_use(system)?;
+    let what = msg!(
+        "/var is full or read-only: after a reboot, a failover could start a domU on an old copy here"
+    );
+    Some(HostProblem::new(what, None))
 }
 
 /// The records of all old copies here.
 pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<FormerReplica> {
-    let mut records = former_replicas::read(system);
+    let mut records = FORMER_REPLICAS.known_entries(system);
     records.retain(|it| {
         drbd.configured_resource(&it.resource)
             .is_some_and(|configured| it.bars(us, configured, drbd.kernel_replica(&it.resource)))
@@ -55,7 +79,7 @@ pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> V
 
 /// Like [`all`], for this host's inventory.
 pub(crate) fn in_inventory(system: &dyn System, here: &Inventory) -> Vec<FormerReplica> {
-    let mut records = former_replicas::read(system);
+    let mut records = FORMER_REPLICAS.known_entries(system);
     records.retain(|it| {
         let mut configured = here.configured.iter();
         configured.any(|conf| it.bars(&here.host, conf, here.replica(&it.resource)))
@@ -103,7 +127,7 @@ pub(crate) fn learn_from_answers<'a>(
 }
 
 fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Message> {
-    let Some(record) = news.record_for(us, &former_replicas::read(system)) else {
+    let Some(record) = news.record_for(us, &FORMER_REPLICAS.known_entries(system)) else {
         return Ok(());
     };
     system.log(&format!(
@@ -111,5 +135,5 @@ fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Messa
         news.resource,
         join(&news.now_on, ", ")
     ));
-    former_replicas::save(system, record)
+    FORMER_REPLICAS.update(system, |all| record.put_into(all))
 }

@@ -11,11 +11,14 @@ use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::words::names::ResourceName;
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
-use std::path::PathBuf;
 
-fn path(name: &ResourceName) -> PathBuf {
-    PathBuf::from(format!("/run/xen-migrate/outlived-{name}.json"))
+fn record(name: &ResourceName) -> Record<OutlivedDisk> {
+    Record::at(
+        format!("/run/xen-migrate/outlived-{name}.json"),
+        Rules::CACHE,
+    )
 }
 
 /// Records a peer's failed disk, for a resource that a guest has used until now. An error is only
@@ -29,15 +32,8 @@ pub(crate) fn record_failed_peer_disk(
     if replica.role != Role::Primary {
         return;
     }
-    let Some(disk) = inspect(system, version, configured, replica) else {
-        return;
-    };
-    let Ok(text) = serde_json::to_vec(&disk) else {
-        return;
-    };
-    let path = path(&replica.resource);
-    if let Err(why) = system.replace(&path, &text) {
-        system.log(&format!("{}: {why}", path.display()));
+    if let Some(disk) = inspect(system, version, configured, replica) {
+        record(&replica.resource).save_or_log(system, &disk);
     }
 }
 
@@ -52,8 +48,7 @@ pub(crate) fn find(
         // The record holds only while the peer still has no disk, and the UUIDs are the same. The
         // first is checked at once, so that usually no file is read.
         peer_without_disk(replica)?;
-        let bytes = system.read(&path(name)).ok()?;
-        let recorded: OutlivedDisk = serde_json::from_slice(&bytes).ok()?;
+        let recorded = record(name).known(system)?;
         let current = inspect(
             system,
             drbd.major_version,

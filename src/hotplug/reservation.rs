@@ -15,12 +15,11 @@ use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
-use crate::hotplug::caller::{self, XlProcess};
+use crate::host::store::record::{Record, Rules};
+use crate::hotplug::caller::XlProcess;
 use crate::hotplug::resource::LockedResource;
-use crate::msg;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 /// How many seconds a reservation lasts if there is no `xl` process to wait for.
 const SECONDS_WITHOUT_XL: u64 = 30;
@@ -84,14 +83,15 @@ impl Reservation {
     }
 }
 
-fn path(name: &ResourceName) -> String {
-    format!("/run/xen-migrate/disk-{name}.json")
+/// Its writers hold the lock of the resource.
+fn record(name: &ResourceName) -> Record<Vec<Reservation>> {
+    Record::at(format!("/run/xen-migrate/disk-{name}.json"), Rules::CACHE)
 }
 
 /// All reservations of a resource, also those that are no longer valid. A file that is missing or
 /// damaged counts as empty.
 pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation> {
-    serde_json::from_str(&caller::read_text_or_empty(system, &path(name))).unwrap_or_default()
+    record(name).known_entries(system)
 }
 
 /// Replaces all reservations of a resource.
@@ -99,10 +99,7 @@ pub(super) fn write(
     resource: &LockedResource<'_>,
     reservations: &[Reservation],
 ) -> Result<(), Message> {
-    let path = path(resource.name());
-    let text = serde_json::to_string(reservations)?;
-    let written = resource.system.replace(Path::new(&path), text.as_bytes());
-    written.map_err(|why| msg!("{}: {}", path, why))
+    record(resource.name()).save(resource.system, &reservations.to_vec())
 }
 
 /// Whether the calling toolstack has detached this disk from a guest that reboots.

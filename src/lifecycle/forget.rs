@@ -21,10 +21,10 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::words::similar::did_you_mean;
 use crate::host::context::Context;
+use crate::host::store::declared::LAST_PRIMARIES;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{
-    autostart_files, config_copies, domu_lists, domu_notes, last_primaries, remembered_fleet,
-    status_file,
+    autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
 };
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
@@ -60,7 +60,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .collect();
     // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
-    let was_in_use = last_primaries::read(context.system)
+    let was_in_use = LAST_PRIMARIES
+        .known_entries(context.system)
         .keys()
         .any(|name| is_disk_of(here, name));
     let exit =
@@ -329,7 +330,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     }
     domu_lists::forget(system, domu)?;
     remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
-    last_primaries::update(system, |all| all.retain(|name, _| !is_disk_of(here, name)));
+    let _ = LAST_PRIMARIES.update(system, |all| all.retain(|name, _| !is_disk_of(here, name)));
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.remove_entry(domu))?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.

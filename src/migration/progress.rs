@@ -36,7 +36,7 @@ pub(crate) struct Progress<'a> {
 impl<'a> Progress<'a> {
     pub(crate) fn new(context: Context<'a>, domu: &DomuName) -> Progress<'a> {
         let began = context.system.clock();
-        last_migration::note_percent(context.system, domu, 0);
+        let _ = last_migration::percent(domu).save(context.system, &0);
         let bars = MultiProgress::with_draw_target(context.draw_target());
         Progress {
             context,
@@ -63,7 +63,8 @@ impl<'a> Progress<'a> {
         let twentieths = |bytes: u64| bytes * 20 / memory.max(1);
         let percent = |bytes: u64| twentieths(bytes) * 5;
         if percent(bytes) != percent(before) {
-            last_migration::note_percent(self.context.system, &self.domu, percent(bytes).min(100));
+            let copied = percent(bytes).min(100);
+            let _ = last_migration::percent(&self.domu).save(self.context.system, &copied);
         }
         if self.sent_bytes.is_none() {
             self.bar = self.bars.add(self.bar.clone());

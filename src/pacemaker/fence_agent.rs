@@ -3,6 +3,7 @@
 //! It uses power-tab.txt as `failover --power-off` does. So the passwords stay out of the cluster's
 //! configuration, and only a switch that was read again and says "off" completes a fence.
 
+use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::cluster::lead::Attempt;
 use crate::core::cluster::switch_check::WayCheck;
 use crate::core::power::{TrustedWays, Way, WayReading, has_power};
@@ -10,9 +11,10 @@ use crate::core::stored::status_file::Moment;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredMessage;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
-use crate::host::store::failed_fences;
+use crate::host::store::declared::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::power::guard::{self, Guard};
@@ -95,11 +97,18 @@ fn fence(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let system = context.system;
     let result = switch_off(context, host);
     match &result {
-        Ok(()) => failed_fences::forget(system, host),
+        Ok(()) => {
+            let _ = failed_fence(host).remove(system);
+        }
         Err(failure) => {
             let why = failure.text();
             system.log(&format!("{host} is not fenced: {}", why.english()));
-            failed_fences::save(system, host, &why);
+            let failed = FailedFence {
+                host: host.clone(),
+                at: Moment::from(system.now()),
+                why: StoredMessage::of(&why),
+            };
+            failed_fence(host).save_or_log(system, &failed);
         }
     }
     result
@@ -150,7 +159,9 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let now = Moment::from(system.now());
     let mut attempt = Attempt {
         turn: 0,
-        follows_failure: failed_fences::read(system, host).is_some_and(|it| it.is_recent(now)),
+        follows_failure: failed_fence(host)
+            .known(system)
+            .is_some_and(|it| it.is_recent(now)),
         has_silent_switch,
     };
     if let Some(first_host) = survivor {

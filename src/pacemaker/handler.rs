@@ -236,7 +236,7 @@ fn ask_peer(
         && !is_primary
         && let Err(why) = heard_peers::save(system, resource, peer)
     {
-        system.log(&format!("{resource}: {why}"));
+        system.log(&why.english());
     }
     if let Err(why) = &answer {
         if why.is_silence() && !is_primary && last_probes::is_in_use(system) {

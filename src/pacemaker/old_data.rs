@@ -8,13 +8,14 @@ use crate::core::cluster::attributes::{NodeAttribute, NodeAttributes};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::stored::former_replica::FormerReplica;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::act::cluster_notes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::store::former_replicas;
+use crate::host::store::declared::FORMER_REPLICAS;
 use crate::system::System;
 
 /// Writes the notes that no handler has written, as when the operator has resumed the writes.
@@ -63,18 +64,18 @@ fn remove_disproved(
     if notes.is_empty() {
         return Ok(());
     }
-    let (drbd, former) = (inspect(), former_replicas::read(system));
+    let (drbd, former) = (inspect(), FORMER_REPLICAS.require(system));
     for (resource, note) in notes {
         let Some(replica) = drbd.kernel_replica(&resource) else {
             continue;
         };
         let configured = drbd.configured_resource(&resource);
         // DRBD says nothing about a host from which the replica has moved.
-        if former
-            .iter()
-            .any(|it| it.is_old_copy(&resource, &note.host))
-            && !configured.is_some_and(|it| it.has_host(&note.host))
-        {
+        let is_about_it = |it: &FormerReplica| it.is_old_copy(&resource, &note.host);
+        let may_have_moved = former
+            .as_ref()
+            .map_or(true, |all| all.iter().any(is_about_it));
+        if may_have_moved && !configured.is_some_and(|it| it.has_host(&note.host)) {
             continue;
         }
         if !has_caught_up(replica) && !is_mirror_of_primary(&note.host, replica, configured) {

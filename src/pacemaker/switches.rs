@@ -3,7 +3,7 @@
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
-use crate::host::store::failed_fences;
+use crate::host::store::declared::failed_fence;
 use crate::power::checks;
 
 /// The action under which the switches are asked, in the background. Pacemaker never asks for it.
@@ -16,7 +16,7 @@ pub(super) fn monitor(context: Context<'_>, us: &HostName, status: &ClusterStatu
         .iter()
         .filter(|it| it.state != NodeState::Unclean)
     {
-        failed_fences::forget(system, &node.name);
+        let _ = failed_fence(&node.name).remove(system);
     }
     if checks::is_any_due(system, us, status) {
         let mut argv = vec!["hosts".to_string(), ACTION.to_string()];

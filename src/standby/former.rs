@@ -7,12 +7,13 @@ use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::words::message::Message;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
-use crate::host::store::{disk_jobs, former_replicas};
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::disk_jobs;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::System;
 
 pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
-    let mut waiting = former_replicas::read(system);
+    let mut waiting = FORMER_REPLICAS.known_entries(system);
     waiting.retain(|it| {
         let is_about_us = !it.now_on.is_empty();
         it.has_old_copy && !it.is_retired && (is_about_us || it.needs_outdating || !it.is_told)
@@ -45,7 +46,7 @@ pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
             }
         }
         // A `disk` command may have changed the record meanwhile.
-        former_replicas::update(system, |all| {
+        FORMER_REPLICAS.update(system, |all| {
             if let Some(saved) = all.iter_mut().find(|it| **it == before) {
                 *saved = after;
             }

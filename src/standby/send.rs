@@ -30,7 +30,9 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
-use crate::host::store::{domu_lists, former_replicas};
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::disk_jobs;
+use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
@@ -47,6 +49,8 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
+    FORMER_REPLICAS.save_spare(system);
+    disk_jobs::CANCELLED.save_spare(system);
     former::tell_former_hosts(system).map_err(failed)?;
     let problems = domu_lists::problems(system);
     for problem in &problems {
@@ -228,7 +232,7 @@ fn deliver(
 ) -> Result<(), Message> {
     let now = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
-    let moves = former_replicas::read(system);
+    let moves = FORMER_REPLICAS.known_entries(system);
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);

@@ -80,7 +80,7 @@ pub(crate) fn prepare<'a>(
     }
     // Forget the cap that a migration has saved while it slowed the domU's last domain. The new
     // domain has the cap of its config.
-    let _ = caps::remove(system, domu);
+    let _ = caps::record(domu).remove(system);
     // The domU's qemu and its `xl` must not be ended together with the login or service that asks.
     login_scope::leave_callers_unit(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;

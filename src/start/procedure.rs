@@ -21,9 +21,11 @@ use crate::core::words::exit::Failure;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::ResourceName;
 use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{autostart_files, domu_lock, last_writers};
+use crate::host::store::declared::LAST_WRITERS;
+use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
 use crate::start::claim::{Claim, CreationTurn, NoQueue};
 use crate::start::inquiry::StartInquiry;
@@ -169,10 +171,13 @@ impl<'a> Starter<'a> {
         };
         let outcome = match claim {
             Ok(claim) => {
-                let own = wanted.own_resources();
-                last_writers::update(context.system, |all| {
-                    all.retain(|name, _| !own.contains(name))
-                });
+                if let Ok(us) = hostname::host(context.system) {
+                    let _ = LAST_WRITERS.update(context.system, |all| {
+                        for name in wanted.own_resources() {
+                            all.insert(name.clone(), us.clone());
+                        }
+                    });
+                }
                 claim.finish(&mut boot_state, turn)
             }
             Err(outcome) => outcome,

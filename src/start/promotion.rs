@@ -133,7 +133,7 @@ fn make_primary(
     proof: Proof,
 ) -> Result<PromotionMethod, Message> {
     // What the handler has heard at an earlier promotion is older than the proof.
-    heard_peers::take(system, name);
+    let _ = heard_peers::take(system, name);
     match (drbd::promote(system, name), drbd.major_version) {
         // `DataMayBeOld` is the kind of refusal that an absent peer causes: no UpToDate disk, no
         // quorum, or fencing. Any other stands. It may come from a connected peer, which may see a
@@ -171,7 +171,7 @@ fn check_no_sign_of_life(
     let heard_by_failover = absent.find(|host| {
         last_probes::of_running_failover(system, host).is_some_and(|probe| probe.has_responded)
     });
-    match heard_peers::take(system, name).or(heard_by_failover) {
+    match heard_peers::take(system, name)?.or(heard_by_failover) {
         Some(host) => Err(msg!(
             "{} has responded, so it does not count as dead.",
             host

@@ -121,7 +121,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
             .and_then(|snapshot| snapshot.domu_lock_holder.as_ref())
         && holder.state != LockHolderState::Exited
     {
-        line.state.percent = last_migration::read_percent(system, &domu.name);
+        line.state.percent = last_migration::percent(&domu.name).known(system);
     }
     line
 }

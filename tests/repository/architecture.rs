@@ -270,6 +270,10 @@ fn observing_changes_nothing_and_the_store_asks_no_peer() {
         "::note_",
         "::record",
         "::remove",
+        ".save(system",
+        ".save_or_log(system",
+        ".update(system",
+        ".remove(system",
     ];
     let mut wrong = Vec::new();
     for (file, text) in sources() {

@@ -11,7 +11,9 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, has_host, unique};
 use crate::host::act::services::{read, write};
-use crate::host::store::{domu_lists, former_replicas};
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::domu_lists;
+use crate::host::store::record::IfFull;
 use crate::msg;
 use crate::system::System;
 
@@ -109,7 +111,7 @@ impl<'a> Retirement<'a> {
 
 /// The hosts that this one has had replicas with, and has not dropped.
 pub(super) fn former_hosts(system: &dyn System) -> Vec<HostName> {
-    let records = former_replicas::read(system).into_iter();
+    let records = FORMER_REPLICAS.known_entries(system).into_iter();
     unique(
         records
             .filter(|it| !it.is_retired && it.now_on.is_empty())
@@ -127,7 +129,7 @@ pub(super) fn drop_here(system: &dyn System, host: &HostName) -> Result<(), Mess
         system.log(&format!("setup: {host} is retired, and its key is dropped"));
     }
     domu_lists::discard_received(system, host)?;
-    former_replicas::update(system, |all| {
+    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| {
         for record in all.iter_mut().filter(|it| it.host.same_host(host)) {
             record.is_retired = true;
             record.needs_outdating = false;

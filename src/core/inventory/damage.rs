@@ -17,12 +17,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum OwnFile {
     /// The domU's own cap, saved while a migration slows it.
     Cap(DomuName),
+    CancelledDiskJobs,
     ClusterMaintenance,
     DeadHosts,
     BootState,
     DiskJob,
     FormerReplicas,
     History,
+    LastPrimaries,
     Maintenance,
     /// What this host keeps about the domU, such as its stop mark and its takeover.
     DomuNotes(DomuName),
@@ -62,21 +64,30 @@ impl OwnFile {
         has_config: impl Fn(&DomuName) -> bool,
     ) -> DamagedFile {
         let what = msg!("{} is damaged ({}): {}", path, why, self.consequence());
+        // No other case may be without advice: `is_problem_of_domu` goes by that.
+        let is_of_domu = matches!(self, OwnFile::DomuNotes(domu) if has_config(domu));
+        let problem = HostProblem::new(what, (!is_of_domu).then(|| self.advice(&path)));
+        DamagedFile { path, problem }
+    }
+
+    /// How to get rid of the damaged file. If it was a safeguard, the condition takes its place.
+    pub(crate) fn advice(&self, path: &str) -> Advice {
         let move_away = Advice::Fix(format!("mv {path} {path}.damaged"));
-        let advice = match self {
-            // No other case may be without advice: `is_problem_of_domu` goes by that.
-            OwnFile::DomuNotes(domu) if has_config(domu) => None,
-            OwnFile::DomuNotes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
-            OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"))),
-            OwnFile::ClusterMaintenance => {
-                Some(OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done")))
+        match self {
+            OwnFile::DomuNotes(domu) => move_away.when(msg!("{} no longer exists", domu)),
+            OwnFile::FormerReplicas => {
+                move_away.when(msg!("no disk was moved away from this host"))
             }
-            OwnFile::StateFileCopy => Some(Advice::Fix(format!("cp {} {path}", status_file::PATH))),
-            _ => Some(move_away),
-        };
-        DamagedFile {
-            path,
-            problem: HostProblem::new(what, advice),
+            OwnFile::LastPrimaries => {
+                move_away.when(msg!("no missing host was using a disk of this one"))
+            }
+            OwnFile::CancelledDiskJobs => move_away.when(msg!("no host has missed a disk cancel")),
+            OwnFile::Maintenance => OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")),
+            OwnFile::ClusterMaintenance => {
+                OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"))
+            }
+            OwnFile::StateFileCopy => Advice::Fix(format!("cp {} {path}", status_file::PATH)),
+            _ => move_away,
         }
     }
 
@@ -88,7 +99,12 @@ impl OwnFile {
             OwnFile::DeadHosts => msg!("no host counts as dead until the next failover"),
             OwnFile::BootState => msg!("the decisions of xen-drbd-auto since the boot are lost"),
             OwnFile::DiskJob => msg!("only the other hosts know of this work on a disk"),
-            OwnFile::FormerReplicas => msg!("a dead host that returns is not told of moved disks"),
+            OwnFile::FormerReplicas => {
+                msg!("a domU starts here only while its disks are connected")
+            }
+            OwnFile::CancelledDiskJobs | OwnFile::LastPrimaries => {
+                msg!("no work on a disk can be done here")
+            }
             OwnFile::History => msg!("the history is incomplete"),
             OwnFile::Maintenance => msg!("this host stays in maintenance"),
             OwnFile::DomuNotes(domu) => msg!("it is not known whether {} should be off", domu),

@@ -26,8 +26,12 @@ pub enum DiskDoubt {
     OldData(AbandonedData),
     /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
     OldCopy(FormerReplica),
+    /// The record that would tell of such a move is unreadable, as this note says.
+    MaybeOldCopy(Note),
     /// The domU has last run on that host, whose replica may differ from the one here.
     Unverified(ResourceName, HostName),
+    /// The replica of that host may differ, and no record tells on which the domU has last run.
+    UnknownWriter(ResourceName, HostName),
     /// A host that keeps the domU uses a disk that belongs to no other domU of its last list.
     UnlistedDisk(HostName, ResourceName),
     /// A resource or a shared volume on which the domU last ran, and which its config here lacks.
@@ -59,6 +63,15 @@ impl DiskDoubt {
             ),
             DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::OldCopy(record) => record.note().what,
+            DiskDoubt::MaybeOldCopy(why) => msg!(
+                "cannot tell whether its disk here is an old copy: {}",
+                why.what
+            ),
+            DiskDoubt::UnknownWriter(name, host) => msg!(
+                "DRBD {} may differ from the replica on {}, and it is not known where it last ran: a verify is owed, or has found differences",
+                name,
+                host
+            ),
             DiskDoubt::FenceMayStand(peer) => msg!(
                 "this host has not joined the cluster, and {} may still count it as fenced",
                 peer
@@ -95,11 +108,25 @@ impl DiskDoubt {
         if !is_owed && marked.is_empty() {
             return None;
         }
-        let writer = last_writer()?;
-        // Without a `verify-alg`, marks are left from a resync.
-        let can_verify = !here.configured.peer_on(&writer)?.has_no_verify_alg;
-        let differs = can_verify && marked.iter().any(|link| link.leads_to(&writer));
-        (is_owed || differs).then(|| DiskDoubt::Unverified(here.replica.resource.clone(), writer))
+        let name = here.replica.resource.clone();
+        let may_differ_from = |host: &HostName| {
+            here.configured.peer_on(host).is_some_and(|peer| {
+                // Without a `verify-alg`, marks are left from a resync.
+                is_owed
+                    || (!peer.has_no_verify_alg && marked.iter().any(|link| link.leads_to(host)))
+            })
+        };
+        if let Some(writer) = last_writer() {
+            return may_differ_from(&writer).then_some(DiskDoubt::Unverified(name, writer));
+        }
+        // The marks for an absent host are the writes that it has missed.
+        let mut links = here.links();
+        links.retain(|link| !link.is_diskless && (is_owed || link.is_connected()));
+        let other = links
+            .into_iter()
+            .flat_map(|link| link.hosts)
+            .find(may_differ_from)?;
+        Some(DiskDoubt::UnknownWriter(name, other))
     }
 
     /// The doubt about a config with `resources`, if `host` has not answered. DRBD would allow the
@@ -148,8 +175,11 @@ impl DiskDoubt {
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
             DiskDoubt::DiskOfOther(_) | DiskDoubt::UnlistedDisk(..) => is_named_in_failover,
             // Any other start has no better replica, or has just run on this one.
-            DiskDoubt::Unverified(..) => cause != StartCause::Operator && !cause.is_automatic(),
+            DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
+                cause != StartCause::Operator && !cause.is_automatic()
+            }
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
+            DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
@@ -190,9 +220,14 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
-        DiskDoubt::Unverified(..) => failover.as_fix_if(msg!("the disk here is sound")),
+        DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
+            failover.as_fix_if(msg!("the disk here is sound"))
+        }
         DiskDoubt::FenceMayStand(peer) | DiskDoubt::UnlistedDisk(peer, _) => {
             OwnCommand::Ping(peer.as_str()).as_see()
+        }
+        DiskDoubt::MaybeOldCopy(why) => {
+            return Some(Note::new(doubt.describe(), why.advice.clone()));
         }
         DiskDoubt::OldCopy(record) => return Some(record.note()),
         DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),

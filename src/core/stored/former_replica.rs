@@ -62,6 +62,12 @@ impl FormerReplica {
         }
     }
 
+    /// Puts this record in the place of that for the same resource and host.
+    pub(crate) fn put_into(self, records: &mut Vec<FormerReplica>) {
+        records.retain(|it| it.resource != self.resource || it.host != self.host);
+        records.push(self);
+    }
+
     /// Whether the host may have failed a domU over onto its old copy. `us` has this record.
     pub(crate) fn may_run_a_domu(&self, us: &HostName) -> bool {
         self.has_old_copy && !self.is_retired && !self.host.same_host(us)

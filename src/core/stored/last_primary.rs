@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 
 pub type LastPrimaries = BTreeMap<ResourceName, LastPrimary>;
 
-/// Unlike a last Primary, a writer stays until another host is Primary.
+/// Unlike a last Primary, a writer stays until another host is Primary, and may be this host.
+/// Releases before 0.8.0 write no entry for this host, and ignore one.
 pub(crate) type LastWriters = BTreeMap<ResourceName, HostName>;
 
 /// The serial of the `stop` of each domU that is off.
@@ -77,7 +78,7 @@ pub(crate) fn update(before: &LastPrimaries, seen: &SeenRoles<'_>) -> LastPrimar
     after
 }
 
-pub(crate) fn update_writers(writers: &mut LastWriters, seen: &SeenRoles<'_>) {
+pub(crate) fn update_writers(writers: &mut LastWriters, us: &HostName, seen: &SeenRoles<'_>) {
     for replica in seen.replicas {
         let configured = seen
             .configured
@@ -86,7 +87,7 @@ pub(crate) fn update_writers(writers: &mut LastWriters, seen: &SeenRoles<'_>) {
         let links = links(replica, configured);
         let primary = links.iter().find(|link| link.is_primary());
         if replica.role == Role::Primary {
-            writers.remove(&replica.resource);
+            writers.insert(replica.resource.clone(), us.clone());
         } else if let Some(host) = primary.and_then(DrbdLink::host) {
             writers.insert(replica.resource.clone(), host.clone());
         }

@@ -87,6 +87,7 @@ impl LocalStatus {
                 problems.push(HostProblem::of_old_copy(record, &abandoned));
             }
         }
+        problems.extend(old_copies::unsaved_problem(system));
         problems.extend(here.old_copy_problems(|_| true));
         problems.extend(here.split_disk_problems());
         // `init` gets lost entries back. If another problem advises that already, one is enough.

@@ -16,7 +16,6 @@ use crate::host::store::caps;
 use crate::msg;
 use crate::system::System;
 use crate::xen::{self, scheduler};
-use std::io;
 use std::time::Duration;
 
 /// The cap of a domain while it migrates.
@@ -64,8 +63,7 @@ impl<'a> Throttle<'a> {
         let cap = slowdown.cap;
         // The record is saved before the cap is set, so that the cap can be lifted after a crash.
         record.note_next_cap(cap);
-        caps::write(self.system, &self.domu, &record)
-            .map_err(|why| file_error(&self.domu, &why))?;
+        caps::record(&self.domu).save(self.system, &record)?;
         let scheduler = record.scheduler;
         self.record = Some(record);
         // If `set_cap` fails, it is not known which cap is in force.
@@ -110,9 +108,7 @@ impl<'a> Throttle<'a> {
         .map_err(xen_error)?;
         // From now on, `lift_leftover_cap` takes any cap of this domain for the operator's.
         record.is_lifted = true;
-        if let Err(why) = caps::write(self.system, &self.domu, record) {
-            self.system.log(&file_error(&self.domu, &why).english());
-        }
+        caps::record(&self.domu).save_or_log(self.system, record);
         self.record = None;
         Ok(())
     }
@@ -138,9 +134,7 @@ impl<'a> Throttle<'a> {
         let cap = read().or_else(|_| read()).map_err(xen_error)?;
         if cap != last_set {
             record.original_cap = cap;
-            if let Err(why) = caps::write(self.system, &self.domu, record) {
-                self.system.log(&file_error(&self.domu, &why).english());
-            }
+            caps::record(&self.domu).save_or_log(self.system, record);
         }
         Ok(())
     }
@@ -152,7 +146,7 @@ impl<'a> Throttle<'a> {
 /// The domain is found by its name, because it keeps the cap when it reboots under a new id. During
 /// a reboot there is no complete domain to check, so the cap file then stays for a later call.
 pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
-    let Some(record) = caps::read(system, domu).map_err(|why| file_error(domu, &why))? else {
+    let Some(record) = caps::record(domu).read(system).map_err(|why| why.what)? else {
         return Ok(false);
     };
     let mut was_left = false;
@@ -167,7 +161,7 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
         has_seen_built_domain |= is_built(&domain, &record, had_our_cap);
     }
     if has_seen_built_domain {
-        caps::remove(system, domu).map_err(|why| file_error(domu, &why))?;
+        caps::record(domu).remove(system)?;
     }
     Ok(was_left)
 }
@@ -203,12 +197,4 @@ fn is_built(domain: &Domain, record: &CapRecord, had_our_cap: bool) -> bool {
 
 fn xen_error(why: xen::XenError) -> Message {
     Message::plain(why.to_string())
-}
-
-fn file_error(domu: &DomuName, why: &io::Error) -> Message {
-    msg!(
-        "{}: {}",
-        caps::path(domu).display().to_string(),
-        why.to_string()
-    )
 }

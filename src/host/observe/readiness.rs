@@ -9,8 +9,9 @@ use crate::core::power::PowerTable;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::HostName;
 use crate::core::words::stored_note::StoredNote;
+use crate::host::store::declared::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
-use crate::host::store::{failed_fences, power_tab, settings};
+use crate::host::store::{power_tab, settings};
 use crate::system::System;
 use std::path::Path;
 
@@ -52,7 +53,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
         }
         readiness
             .failed_fences
-            .extend(failed_fences::read(system, host));
+            .extend(failed_fence(host).known(system));
     }
     // A host need not reach its own switch. But one that is off would stop its fences, as a swap.
     for way in table.ways_of(us) {

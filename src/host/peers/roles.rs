@@ -1,11 +1,15 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
+use crate::core::drbd::ResourceConfig;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::words::names::{HostName, ResourceName};
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::{domu_lists, domu_notes, last_primaries, last_writers};
+use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS};
+use crate::host::store::{domu_lists, domu_notes};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -33,8 +37,8 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
         is_used_here: &|_| snapshot.running_domain().is_some(),
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
-    last_writers::update(system, |all| last_primary::update_writers(all, &seen));
-    last_primaries::update(system, |records| {
+    note_writers(system, &seen);
+    let _ = LAST_PRIMARIES.update(system, |records| {
         let changed = last_primary::update(records, &seen);
         records.retain(|name, _| disks.iter().all(|it| it.replica.resource != *name));
         records.extend(changed);
@@ -43,7 +47,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 
 /// Drops what was kept of a host that is back, now that it has told of its guests itself.
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
-    last_primaries::update(system, |records| {
+    let _ = LAST_PRIMARIES.update(system, |records| {
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
 }
@@ -59,10 +63,24 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         is_used_here,
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
-    last_writers::update(system, |all| last_primary::update_writers(all, &seen));
-    last_primaries::update(system, |records| {
+    note_writers(system, &seen);
+    // A damaged file can tell nothing that DRBD does not show now.
+    let is_shown = |it: &ResourceConfig| {
+        let replica = drbd.kernel_replica(&it.resource);
+        replica.is_some_and(|replica| links(replica, Some(it)).iter().all(DrbdLink::is_connected))
+    };
+    if drbd.conf.resources.iter().all(is_shown) && LAST_PRIMARIES.read(system).is_err() {
+        let _ = LAST_PRIMARIES.remove(system);
+    }
+    let _ = LAST_PRIMARIES.update(system, |records| {
         *records = last_primary::update(records, &seen);
     });
+}
+
+fn note_writers(system: &dyn System, seen: &SeenRoles<'_>) {
+    if let Ok(us) = hostname::host(system) {
+        let _ = LAST_WRITERS.update(system, |all| last_primary::update_writers(all, &us, seen));
+    }
 }
 
 /// The lists tell which domUs are on a resource, without any config being read.

@@ -9,9 +9,9 @@ use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::words::names::DomuName;
 use crate::host::store::domu_lock::receive_lock_name;
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 /// The parts of drbd.conf that `block-drbd` needs for an arriving domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,8 +36,11 @@ struct ArrivalFile {
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-fn path(domu: &DomuName) -> String {
-    format!("/run/xen-migrate/arrival-{domu}.json")
+fn record(domu: &DomuName) -> Record<ArrivalFile> {
+    Record::at(
+        format!("/run/xen-migrate/arrival-{domu}.json"),
+        Rules::CACHE,
+    )
 }
 
 /// Identifies the process that receives the domU. `None` unless there is one and it is running.
@@ -57,24 +60,20 @@ pub(crate) fn write(system: &dyn System, domu: &DomuName, conf: CachedDrbdConf) 
         receiver,
         conf,
     };
-    let (path, text) = (path(domu), serde_json::to_vec(&file).unwrap_or_default());
-    if let Err(why) = system.replace(Path::new(&path), &text) {
-        system.log(&format!("{path}: {why}"));
-    }
+    record(domu).save_or_log(system, &file);
 }
 
 /// Reads the file. `None` unless the process that receives the domU at this moment has written it,
 /// and has the same version as this one.
 pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<CachedDrbdConf> {
-    let text = system.read(Path::new(&path(domu))).ok()?;
-    let file: ArrivalFile = serde_json::from_slice(&text).ok()?;
+    let file = record(domu).known(system)?;
     let is_valid = file.version == VERSION && file.receiver == receiver(system, domu)?;
     is_valid.then_some(file.conf)
 }
 
 /// Removes the file. One that is left does no harm.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) {
-    let _ = system.remove(Path::new(&path(domu)));
+    let _ = record(domu).remove(system);
 }
 
 #[cfg(test)]

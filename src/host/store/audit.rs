@@ -1,18 +1,21 @@
 //! Reads every file that this host keeps, to find the damaged ones.
 //!
-//! Code that needs one of these files carries on without it if it is damaged, so that the damage
-//! prevents no failover. Only this module reports it. Each module that keeps a file has a function
-//! `audit`, which checks the file with a [`FileAudit`] and must be called in [`damaged_files`].
+//! Most code carries on without a damaged file, so that the damage prevents no failover. This
+//! module reports it. Each record with an `audit` in its rules must be named in [`damaged_files`].
 
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::words::message::Message;
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::record::{Record, owners};
 use crate::host::store::{
     autostart_files, caps, cluster_maintenance, dead_hosts, disk_jobs, domu_lists, domu_notes,
-    former_replicas, history, maintenance, rewritten_uuids, shutdown_list, status_file,
+    history, maintenance, rewritten_uuids, shutdown_list, status_file,
 };
 use crate::msg;
 use crate::system::System;
 use serde::de::DeserializeOwned;
+use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::str::FromStr;
@@ -35,16 +38,20 @@ pub(super) struct FileAudit<'a> {
 pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     autostart_files::audit(&mut audit);
-    caps::audit(&mut audit);
+    audit.check_records(caps::FOLDER, ".cap", caps::record);
     cluster_maintenance::audit(&mut audit);
-    dead_hosts::audit(&mut audit);
-    disk_jobs::audit(&mut audit);
+    audit.check_record(&dead_hosts::RECORD);
+    audit.check_records(disk_jobs::FOLDER, ".json", |name: &String| {
+        disk_jobs::record::<UnfinishedDisk>(name)
+    });
+    audit.check_record(&disk_jobs::CANCELLED);
     domu_lists::audit(&mut audit);
-    domu_notes::audit(&mut audit);
-    former_replicas::audit(&mut audit);
+    audit.check_records(domu_notes::FOLDER, ".json", domu_notes::record);
+    audit.check_record(&FORMER_REPLICAS);
+    audit.check_record(&LAST_PRIMARIES);
     history::audit(&mut audit);
     maintenance::audit(&mut audit);
-    rewritten_uuids::audit(&mut audit);
+    audit.check_record(&rewritten_uuids::RECORD);
     shutdown_list::audit(&mut audit);
     status_file::audit(&mut audit);
     audit.failed
@@ -53,7 +60,7 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
 /// Like [`damaged_files`], for the notes of the domUs alone.
 pub(crate) fn damaged_domu_notes(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
-    domu_notes::audit(&mut audit);
+    audit.check_records(domu_notes::FOLDER, ".json", domu_notes::record);
     audit.failed
 }
 
@@ -112,16 +119,32 @@ impl<'a> FileAudit<'a> {
     /// Reads a folder with one file for each domU or host, such as `web.json`. Each must have a `T`
     /// in JSON. `N` is the type of the name before `ending`, and `file_of` gives the kind of file
     /// for that name. Files with other names are skipped.
-    pub(super) fn check_json_folder<N: FromStr, T: DeserializeOwned>(
+    pub(super) fn check_json_folder<N: FromStr + Display, T: DeserializeOwned>(
         &mut self,
         file_of: fn(N) -> OwnFile,
         folder: &str,
         ending: &str,
     ) {
-        for name in self.system.list(Path::new(folder)).unwrap_or_default() {
-            if let Some(Ok(owner)) = name.strip_suffix(ending).map(str::parse) {
-                self.check_json::<T>(file_of(owner), &format!("{folder}/{name}"));
-            }
+        for owner in owners::<N>(self.system, folder, ending) {
+            let path = format!("{folder}/{owner}{ending}");
+            self.check_json::<T>(file_of(owner), &path);
+        }
+    }
+
+    fn check_record<T: DeserializeOwned>(&mut self, record: &Record<T>) {
+        if let Some(file) = record.audited_as() {
+            self.check_json::<T>(file.clone(), &record.path_in_use(self.system));
+        }
+    }
+
+    fn check_records<N: FromStr, T: DeserializeOwned>(
+        &mut self,
+        folder: &str,
+        ending: &str,
+        record_of: fn(&N) -> Record<T>,
+    ) {
+        for owner in owners(self.system, folder, ending) {
+            self.check_record(&record_of(&owner));
         }
     }
 }

@@ -14,46 +14,37 @@ use crate::core::stored::notes::{
 };
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, ResourceName};
-use crate::host::store::audit::FileAudit;
-use crate::host::store::brief_lock::brief_lock;
-use crate::msg;
+use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::system::System;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-const FOLDER: &str = "/var/lib/xen-migrate/domus";
+pub(super) const FOLDER: &str = "/var/lib/xen-migrate/domus";
 
 // The file as a whole.
 
-fn path(domu: &DomuName) -> PathBuf {
-    PathBuf::from(format!("{FOLDER}/{domu}.json"))
+pub(super) fn record(domu: &DomuName) -> Record<DomuNotes> {
+    let rules = Rules {
+        lock: Some("notes"),
+        if_full: IfFull::KeepOld,
+        audit: Some(OwnFile::DomuNotes(domu.clone())),
+        damage: Damage::Forbids,
+    };
+    Record::at(format!("{FOLDER}/{domu}.json"), rules)
 }
 
 /// The notes of a domU, which are empty if it has no file.
 pub(in crate::host) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
-    let path = path(domu);
-    let unreadable = |why: Message| msg!("{}: {}", path.display(), why);
-    match system.read(&path) {
-        Ok(bytes) => serde_json::from_str(&String::from_utf8_lossy(&bytes))
-            .map_err(|why| unreadable(why.into())),
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(DomuNotes::default()),
-        Err(why) => Err(unreadable(why.into())),
-    }
+    let notes = record(domu).read(system).map_err(|why| why.what)?;
+    Ok(notes.unwrap_or_default())
 }
 
 /// The notes of all domUs, as far as they can be read.
 fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
-    let mut all = BTreeMap::new();
-    for name in system.list(Path::new(FOLDER)).unwrap_or_default() {
-        if let Some(Ok(domu)) = name.strip_suffix(".json").map(str::parse)
-            && let Ok(notes) = read(system, &domu)
-        {
-            all.insert(domu, notes);
-        }
-    }
-    all
+    let with_notes = |domu| record(&domu).known(system).map(|notes| (domu, notes));
+    owners(system, FOLDER, ".json")
+        .into_iter()
+        .filter_map(with_notes)
+        .collect()
 }
 
 /// The domUs among these whose notes cannot be read, and why.
@@ -75,21 +66,18 @@ fn update(
     domu: &DomuName,
     change: impl FnOnce(&mut DomuNotes),
 ) -> Result<(), Message> {
-    let _lock = brief_lock(system, "notes", "writing notes", Duration::from_secs(10))?;
-    let before = read(system, domu).ok();
-    let mut notes = before.clone().unwrap_or_default();
+    let record = record(domu);
+    if record.read(system).is_ok() {
+        return record.update(system, change);
+    }
+    let _lock = record.lock(system)?;
+    // Another process may have replaced the file meanwhile.
+    let mut notes = record.known_entries(system);
     change(&mut notes);
-    let is_unchanged = before.as_ref() == Some(&notes);
-    let keeps_unreadable_file = before.is_none() && notes.mark.is_none();
-    if is_unchanged || keeps_unreadable_file {
+    if notes.mark.is_none() {
         return Ok(());
     }
-    if notes == DomuNotes::default() {
-        return remove(system, domu);
-    }
-    let path = path(domu);
-    let written = system.replace(&path, serde_json::to_string(&notes)?.as_bytes());
-    written.map_err(|why| msg!("{}: {}", path.display(), why))
+    record.save(system, &notes)
 }
 
 /// Replaces all notes of a domU by `kept`. `forget` uses this to keep no more than a stop mark.
@@ -103,15 +91,7 @@ pub(crate) fn replace_all(
 
 /// Removes the notes of a domU, even if they cannot be read.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    let path = path(domu);
-    match system.remove(&path) {
-        Err(why) if why.kind() != ErrorKind::NotFound => Err(msg!("{}: {}", path.display(), why)),
-        _ => Ok(()),
-    }
-}
-
-pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_json_folder::<_, DomuNotes>(OwnFile::DomuNotes, FOLDER, ".json");
+    record(domu).remove(system)
 }
 
 // Stop marks.

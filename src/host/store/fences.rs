@@ -7,13 +7,15 @@
 use crate::core::cluster::unattended::FenceRecord;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
-use crate::msg;
+use crate::host::act::services::write;
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 use std::path::Path;
 
-const PATH: &str = "/run/xen-migrate/fences.json";
+const RECORD: Record<Vec<FenceRecord>> = Record::new("/run/xen-migrate/fences.json", Rules::CACHE);
 
-const WATCHING_MARK: &str = "/run/xen-migrate/watching-hosts";
+/// Since when. The mark of an older release is empty, and counts as old.
+const WATCHING_MARK: Record<u64> = Record::new("/run/xen-migrate/watching-hosts", Rules::CACHE);
 
 /// sbd's unit reads it as settings. Its delay lets a fence end, so only a boot needs that.
 pub(crate) const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
@@ -24,41 +26,30 @@ pub(crate) fn has_joined_since_boot(system: &dyn System) -> bool {
 }
 
 pub(crate) fn set_joined(system: &dyn System) -> Result<(), Message> {
-    let written = system.replace(Path::new(JOINED_MARK), b"SBD_DELAY_START=0\n");
-    written.map_err(|why| msg!("{}: {}", JOINED_MARK, why))
+    write(system, JOINED_MARK, b"SBD_DELAY_START=0\n")
 }
 
 pub(crate) fn is_watching(system: &dyn System) -> bool {
-    system.access(Path::new(WATCHING_MARK)).is_ok()
+    !matches!(WATCHING_MARK.read(system), Ok(None))
 }
 
-/// The mark of an older release has no time, and counts as old.
 pub(crate) fn seconds_of_watching(system: &dyn System) -> u64 {
-    let text = system.read(Path::new(WATCHING_MARK)).unwrap_or_default();
-    let since = String::from_utf8_lossy(&text).parse().unwrap_or(0);
+    let since = WATCHING_MARK.known(system).unwrap_or(0);
     Moment::from(system.now()).0.abs_diff(since)
 }
 
 pub(crate) fn set_watching(system: &dyn System, is_watching: bool) -> Result<(), Message> {
-    let path = Path::new(WATCHING_MARK);
-    let changed = if is_watching {
-        system.replace(path, Moment::from(system.now()).0.to_string().as_bytes())
+    if is_watching {
+        WATCHING_MARK.save(system, &Moment::from(system.now()).0)
     } else {
-        system.remove(path)
-    };
-    changed.map_err(|why| msg!("{}: {}", WATCHING_MARK, why))
+        WATCHING_MARK.remove(system)
+    }
 }
 
 pub(crate) fn read(system: &dyn System) -> Vec<FenceRecord> {
-    let bytes = system.read(Path::new(PATH)).unwrap_or_default();
-    serde_json::from_slice(&bytes).unwrap_or_default()
+    RECORD.known_entries(system)
 }
 
 pub(crate) fn save(system: &dyn System, records: &[FenceRecord]) -> Result<(), Message> {
-    let written = if records.is_empty() {
-        system.remove(Path::new(PATH))
-    } else {
-        system.replace(Path::new(PATH), &serde_json::to_vec(records)?)
-    };
-    written.map_err(|why| msg!("{}: {}", PATH, why))
+    RECORD.update(system, |all| *all = records.to_vec())
 }

@@ -12,10 +12,9 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::store::disk_jobs;
-use crate::msg;
+use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::io::ErrorKind;
 use std::path::Path;
 
 pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -49,23 +48,27 @@ impl SignsOfAttach {
     }
 }
 
-fn path(resource: &ResourceName) -> String {
-    format!("{FOLDER}/{resource}.json")
+/// [`problems`] reports a damaged one, as an owed verify.
+fn record(resource: &ResourceName) -> Record<GrowingDisk> {
+    let rules = Rules {
+        lock: None,
+        if_full: IfFull::KeepOld,
+        audit: None,
+        damage: Damage::Forbids,
+    };
+    Record::at(format!("{FOLDER}/{resource}.json"), rules)
 }
 
 pub(crate) fn is_growing(system: &dyn System, resource: &ResourceName) -> bool {
-    system.access(Path::new(&path(resource))).is_ok()
+    !matches!(record(resource).read(system), Ok(None))
 }
 
 /// The command that makes the verify, if one is owed. With a damaged file it is.
 pub(crate) fn owed_verify(system: &dyn System, resource: &ResourceName) -> Option<String> {
-    let bytes = match system.read(Path::new(&path(resource))) {
-        Err(why) if why.kind() == ErrorKind::NotFound => return None,
-        bytes => bytes.unwrap_or_default(),
-    };
-    let Ok(disk) = serde_json::from_slice::<GrowingDisk>(&bytes) else {
+    let Ok(disk) = record(resource).read(system) else {
         return Some(OwnCommand::Disks.to_string());
     };
+    let disk = disk?;
     (disk.seen != Some(SignsOfAttach::read(system, disk.minor))).then_some(disk.command)
 }
 
@@ -82,8 +85,7 @@ pub(crate) fn save(
         minor,
         seen: (!is_owed).then(|| SignsOfAttach::read(system, minor)),
     };
-    let saved = system.replace(Path::new(&path(resource)), &serde_json::to_vec(&disk)?);
-    saved.map_err(|why| msg!("{}: {}", path(resource), why))
+    record(resource).save(system, &disk)
 }
 
 /// For a replica that is made anew, which wipes out the signs of an attach.
@@ -102,21 +104,17 @@ pub(crate) fn remove(system: &dyn System, resource: &ResourceName) -> Result<(),
     if !is_growing(system, resource) {
         return Ok(());
     }
-    let removed = system.remove(Path::new(&path(resource)));
-    removed.map_err(|why| msg!("{}: {}", path(resource), why))
+    record(resource).remove(system)
 }
 
 /// The owed verifies that have outlived their job. Nothing is compared with an old copy.
 pub(crate) fn problems(system: &dyn System, old_copies: &[FormerReplica]) -> Vec<HostProblem> {
     let mut problems = Vec::new();
-    for file in system.list(Path::new(FOLDER)).unwrap_or_default() {
-        let Some(Ok(resource)) = file.strip_suffix(".json").map(str::parse::<ResourceName>) else {
-            continue;
-        };
+    for resource in owners(system, FOLDER, ".json") {
         if old_copies.iter().any(|it| it.resource == resource) {
             continue;
         }
-        let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
+        let job = disk_jobs::record::<UnfinishedDisk>(&format!("grow-{resource}")).known(system);
         if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
             let advice = Some(Advice::Fix(command));
             problems.push(HostProblem::new(verify_is_owed(&resource), advice));

@@ -1,27 +1,51 @@
 //! The peer that DRBD's handler has heard from during a promotion. The kernel runs the handler, so
 //! only a file can tell the process that promotes.
 
+use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
+use crate::host::act::services::{delete, read, write};
+use crate::msg;
 use crate::system::System;
-use std::io;
-use std::path::PathBuf;
 
-fn path(resource: &ResourceName) -> PathBuf {
-    format!("/run/xen-migrate/heard-{resource}.txt").into()
+fn path(resource: &ResourceName) -> String {
+    format!("/run/xen-migrate/heard-{resource}.txt")
 }
 
 pub(crate) fn save(
     system: &dyn System,
     resource: &ResourceName,
     peer: &HostName,
-) -> io::Result<()> {
-    system.replace(&path(resource), peer.as_str().as_bytes())
+) -> Result<(), Message> {
+    write(system, &path(resource), peer.as_str().as_bytes())
 }
 
-/// Returns the peer that was heard since the last call.
-pub(crate) fn take(system: &dyn System, resource: &ResourceName) -> Option<HostName> {
-    let name = system.read(&path(resource)).ok()?;
+/// Returns the peer that was heard since the last call. An unreadable file tells of one too.
+pub(crate) fn take(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<Option<HostName>, Message> {
+    let path = path(resource);
+    let Some(name) = read(system, &path).transpose() else {
+        return Ok(None);
+    };
     // If the file stays, it can only prevent a promotion.
-    let _ = system.remove(&path(resource));
-    String::from_utf8_lossy(&name).parse().ok()
+    let _ = delete(system, &path);
+    let peer = String::from_utf8_lossy(&name?).parse::<HostName>();
+    peer.map(Some).map_err(|why| msg!("{}: {}", path, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::real::RealSystem;
+
+    #[test]
+    fn a_damaged_file_prevents_one_promotion() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let web = "web".parse().unwrap();
+        write(&system, &path(&web), b"").unwrap();
+        assert!(take(&system, &web).is_err());
+        assert_eq!(take(&system, &web), Ok(None));
+    }
 }

@@ -4,21 +4,29 @@ use crate::core::drbd::ResourceConfig;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
-use crate::msg;
+use crate::host::store::record::{Damage, IfFull, Record, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
-const PATH: &str = "/run/xen-migrate/last-drbd-conf.json";
+/// An older version could name a peer that the resource no longer has.
+const RECORD: Record<StoredConf> = Record::new(
+    "/run/xen-migrate/last-drbd-conf.json",
+    Rules {
+        lock: None,
+        if_full: IfFull::RemoveOld,
+        audit: None,
+        damage: Damage::CountsAsAbsent,
+    },
+);
 
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct StoredConf {
     resources: Vec<ResourceConfig>,
     with_our_handler: Vec<ResourceName>,
 }
 
 pub(crate) fn read(system: &dyn System) -> Option<ParsedDrbdConf> {
-    let stored: StoredConf = serde_json::from_slice(&system.read(Path::new(PATH)).ok()?).ok()?;
+    let stored = RECORD.known(system)?;
     Some(ParsedDrbdConf {
         resources: stored.resources,
         with_our_handler: stored.with_our_handler,
@@ -27,18 +35,12 @@ pub(crate) fn read(system: &dyn System) -> Option<ParsedDrbdConf> {
 }
 
 pub(crate) fn save(system: &dyn System, conf: &ParsedDrbdConf) -> Result<(), Message> {
-    let path = Path::new(PATH);
-    let bytes = serde_json::to_vec(&StoredConf {
+    let stored = StoredConf {
         resources: conf.resources.clone(),
         with_our_handler: conf.with_our_handler.clone(),
-    })?;
-    if system.read(path).is_ok_and(|before| before == bytes) {
+    };
+    if RECORD.known(system).is_some_and(|before| before == stored) {
         return Ok(());
     }
-    let written = system.replace(path, &bytes);
-    written.map_err(|why| {
-        // An older version could name a peer that the resource no longer has.
-        let _ = system.remove(path);
-        msg!("{}: {}", PATH, why)
-    })
+    RECORD.save(system, &stored)
 }

@@ -4,12 +4,13 @@
 use crate::core::pause::millis;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::{DomuName, HostName};
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const PATH: &str = "/run/xen-migrate/last-migration.json";
+const RECORD: Record<LastMigration> =
+    Record::new("/run/xen-migrate/last-migration.json", Rules::CACHE);
 
 /// A successful migration from this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,30 +44,15 @@ pub(crate) fn save(
         pause_ms: pause.map(millis),
         ended: Moment::from(system.now()),
     };
-    let text = serde_json::to_string(&migration).unwrap_or_default();
-    if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
-        system.log(&format!("{PATH}: {why}"));
-    }
+    RECORD.save_or_log(system, &migration);
 }
 
-/// Saves how much of a domU's memory has been copied, for `status` in another terminal.
-pub(crate) fn note_percent(system: &dyn System, domu: &DomuName, percent: u64) {
-    let _ = system.replace(&percent_path(domu), format!("{percent}\n").as_bytes());
-}
-
-pub(crate) fn read_percent(system: &dyn System, domu: &DomuName) -> Option<u64> {
-    let text = String::from_utf8(system.read(&percent_path(domu)).ok()?).ok()?;
-    text.trim().parse().ok()
-}
-
-fn percent_path(domu: &DomuName) -> PathBuf {
-    PathBuf::from(format!("/run/xen-migrate/{domu}.percent"))
+/// How much of a domU's memory has been copied, for `status` in another terminal.
+pub(crate) fn percent(domu: &DomuName) -> Record<u64> {
+    Record::at(format!("/run/xen-migrate/{domu}.percent"), Rules::CACHE)
 }
 
 /// The last migration since the boot.
 pub(crate) fn read(system: &dyn System) -> Option<LastMigration> {
-    serde_json::from_str(&String::from_utf8_lossy(
-        &system.read(Path::new(PATH)).ok()?,
-    ))
-    .ok()
+    RECORD.known(system)
 }

@@ -8,16 +8,20 @@
 //! recent probe here makes its own.
 
 use crate::core::failover::LastProbe;
-use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, has_host};
-use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::cache;
-use crate::msg;
+use crate::host::store::record::{Damage, IfFull, Record, Rules};
 use crate::system::System;
-use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-const PATH: &str = "/run/xen-migrate/last-probes.json";
+const RECORD: Record<Vec<LastProbe>> = Record::new(
+    "/run/xen-migrate/last-probes.json",
+    Rules {
+        lock: Some("last-probes"),
+        if_full: IfFull::RemoveOld,
+        audit: None,
+        damage: Damage::CountsAsAbsent,
+    },
+);
 
 /// Held by the `failover ALL` whose processes use the file.
 pub(crate) const LOCK: &str = "shared-probes";
@@ -34,7 +38,8 @@ pub(crate) fn of_running_failover(system: &dyn System, host: &HostName) -> Optio
 }
 
 pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
-    read(system)
+    RECORD
+        .known_entries(system)
         .into_iter()
         .find(|probe| probe.host.same_host(host))
 }
@@ -96,30 +101,10 @@ pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
     });
 }
 
-fn read(system: &dyn System) -> Vec<LastProbe> {
-    cache::read(system, PATH)
-}
-
 fn update(system: &dyn System, change: impl FnOnce(&mut Vec<LastProbe>)) {
-    if let Err(why) = try_update(system, change) {
+    if let Err(why) = RECORD.update(system, change) {
         system.log(&why.english());
-        // The failed change may have been a sign of life, so nobody must rely on the old file.
-        let _ = system.remove(Path::new(PATH));
+        // Even if only the lock has failed: the change may have been a sign of life.
+        let _ = RECORD.remove(system);
     }
-}
-
-fn try_update(
-    system: &dyn System,
-    change: impl FnOnce(&mut Vec<LastProbe>),
-) -> Result<(), Message> {
-    let limit = Duration::from_secs(10);
-    let _lock = brief_lock(system, "last-probes", "writing the last probes", limit)?;
-    let mut probes = read(system);
-    change(&mut probes);
-    let written = if probes.is_empty() {
-        system.remove(Path::new(PATH))
-    } else {
-        system.replace(Path::new(PATH), serde_json::to_string(&probes)?.as_bytes())
-    };
-    written.map_err(|why| msg!("{}: {}", PATH, why))
 }

@@ -1,23 +1,21 @@
 //! The files and locks that this host keeps, and the table that it reads.
 //!
 //! Each module reads and writes one kind of file or lock. "Stored files" in `docs/architecture.md`
-//! lists their paths and lifetimes. A new file that is no cache needs a function in [`audit`], so
-//! that `status` reports damage to it.
+//! lists their paths and lifetimes. A small JSON file is a [`record::Record`].
 
 pub(crate) mod arrival;
 pub(crate) mod audit;
 pub(crate) mod autostart_files;
 pub(crate) mod brief_lock;
-mod cache;
 pub(crate) mod caps;
 pub(crate) mod cluster_maintenance;
 pub(crate) mod config_copies;
 pub(crate) mod dead_hosts;
+pub(crate) mod declared;
 pub(crate) mod disk_jobs;
 pub(crate) mod domu_lists;
 pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
-pub(crate) mod failed_fences;
 pub(crate) mod fences;
 pub(crate) mod former_replicas;
 pub(crate) mod growing_disks;
@@ -27,12 +25,12 @@ pub(crate) mod last_drbd_conf;
 pub(crate) mod last_migration;
 pub(crate) mod last_primaries;
 pub(crate) mod last_probes;
-pub(crate) mod last_writers;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod notifier;
 pub(crate) mod parsed_configs;
 pub(crate) mod power_tab;
+pub(crate) mod record;
 pub(crate) mod remembered_fleet;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;

@@ -5,12 +5,12 @@
 //! config that was edited since, and processes that save at the same time lose nothing.
 
 use std::path::Path;
-use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::protocol::hex;
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 
 const FOLDER: &str = "/run/xen-migrate/configs";
@@ -38,19 +38,16 @@ impl<'a> ParsedConfigs<'a> {
     }
 
     pub(crate) fn read(&self, digest: &str) -> Option<DomuConfig> {
-        let bytes = self.system.read(&self.path(digest)).ok()?;
-        serde_json::from_slice(&bytes).ok()
+        self.record(digest).known(self.system)
     }
 
     /// An error is ignored: without the file, the next reader only takes longer.
     pub(crate) fn save(&self, digest: &str, config: &DomuConfig) {
-        if let Ok(text) = serde_json::to_vec(config) {
-            let _ = self.system.replace(&self.path(digest), &text);
-        }
+        let _ = self.record(digest).save(self.system, config);
     }
 
-    fn path(&self, digest: &str) -> PathBuf {
+    fn record(&self, digest: &str) -> Record<DomuConfig> {
         let key = self.circumstances.clone().chain_update(digest).finalize();
-        PathBuf::from(format!("{FOLDER}/{}.json", hex(&key)))
+        Record::at(format!("{FOLDER}/{}.json", hex(&key)), Rules::CACHE)
     }
 }

@@ -2,17 +2,23 @@
 //!
 //! It is a cache: if the file is lost or damaged, the next list or `status --fleet` fills it again.
 
-use std::path::Path;
-
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::HostName;
-use crate::host::store::cache;
+use crate::host::store::record::{Damage, IfFull, Record, Rules};
 use crate::system::System;
 
-const PATH: &str = "/var/lib/xen-migrate/fleet.json";
+const RECORD: Record<RememberedFleet> = Record::new(
+    "/var/lib/xen-migrate/fleet.json",
+    Rules {
+        lock: None,
+        if_full: IfFull::SpareFile,
+        audit: None,
+        damage: Damage::CountsAsAbsent,
+    },
+);
 
 pub(crate) fn read(system: &dyn System) -> RememberedFleet {
-    cache::read(system, PATH)
+    RECORD.known_entries(system)
 }
 
 /// Changes the records, and returns them. A failure to save them is ignored.
@@ -23,14 +29,11 @@ pub(crate) fn update(
     us: &HostName,
     change: impl FnOnce(&mut RememberedFleet),
 ) -> RememberedFleet {
-    let before = read(system);
-    let mut fleet = before.clone();
-    change(&mut fleet);
-    fleet.forget_retired_hosts(us);
-    if fleet != before
-        && let Ok(text) = serde_json::to_vec(&fleet)
-    {
-        let _ = system.replace(Path::new(PATH), &text);
-    }
-    fleet
+    let mut after = RememberedFleet::default();
+    let _ = RECORD.update(system, |fleet| {
+        change(fleet);
+        fleet.forget_retired_hosts(us);
+        after = fleet.clone();
+    });
+    after
 }

@@ -5,21 +5,20 @@ use crate::core::power::agent::Order;
 use crate::core::power::{PowerTable, Way};
 use crate::core::protocol::hex;
 use crate::core::words::message::Message;
-use crate::host::store::cache;
-use crate::msg;
+use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
-use std::path::Path;
 
-const PATH: &str = "/run/xen-migrate/switches.json";
+const RECORD: Record<BTreeMap<String, WayCheck>> =
+    Record::new("/run/xen-migrate/switches.json", Rules::CACHE);
 
 /// By the [`digest`] of each way.
 pub(crate) struct SwitchChecks(BTreeMap<String, WayCheck>);
 
 impl SwitchChecks {
     pub(crate) fn read(system: &dyn System) -> SwitchChecks {
-        SwitchChecks(cache::read(system, PATH))
+        SwitchChecks(RECORD.known(system).unwrap_or_default())
     }
 
     pub(crate) fn of(&self, way: &Way) -> Option<&WayCheck> {
@@ -32,10 +31,8 @@ impl SwitchChecks {
 
     /// Leaves out the ways that the table no longer has.
     pub(crate) fn save(&self, system: &dyn System, table: &PowerTable) -> Result<(), Message> {
-        let digests = table.ways.iter().map(digest);
-        let kept: BTreeMap<_, _> = digests.filter_map(|it| self.0.get_key_value(&it)).collect();
-        let written = system.replace(Path::new(PATH), &serde_json::to_vec(&kept)?);
-        written.map_err(|why| msg!("{}: {}", PATH, why))
+        let entry = |way| Some((digest(way), self.of(way)?.clone()));
+        RECORD.save(system, &table.ways.iter().filter_map(entry).collect())
     }
 }
 

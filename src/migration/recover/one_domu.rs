@@ -44,7 +44,7 @@ pub(super) fn recover(
     // If the guest was rebooting, the first attempt found no domain and kept the record of the cap.
     // The new domain has that cap too, so it is lifted now, under a new lock.
     if cap_lifted.is_ok()
-        && matches!(caps::read(context.system, domu), Ok(Some(_)))
+        && caps::record(domu).known(context.system).is_some()
         && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
     {
         cap_lifted = pause::lift_leftover_cap(context, domu);

@@ -198,7 +198,7 @@ fn note_transfer_in_history(
 /// What is left to do on the source when the domU is on the target.
 fn clean_up_after_arrival(context: Context<'_>, here: &DomuSnapshot) {
     // The saved cap is no longer needed: whatever cap the domU has on the target is its own.
-    let _ = caps::remove(context.system, &here.domu);
+    let _ = caps::record(&here.domu).remove(context.system);
     // If a third host with the disks was declared dead, DRBD's bitmap UUID proves that it has
     // stayed away. A promotion or a resync can rewrite that UUID, so the proof is renewed.
     replicas::renew_absence_proofs(context.system, here);

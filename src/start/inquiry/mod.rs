@@ -25,7 +25,8 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::former_replicas;
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::remembered_fleet;
 use crate::peer::PeerFault;
 use crate::peer::ssh::SshFailure;
 use crate::system::System;
@@ -268,7 +269,14 @@ fn hosts_to_ask(
     planned: &PlannedStart,
 ) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
-    for former in former_replicas::read(system) {
+    let records = FORMER_REPLICAS.require(system);
+    if records.is_err() {
+        // Any host may have an old copy.
+        for host in remembered_fleet::read(system).other_hosts(&host_state.host) {
+            add_host(&mut hosts, &host);
+        }
+    }
+    for former in records.unwrap_or_default() {
         if former.may_run_a_domu(&host_state.host)
             && all_resources_of(&planned.disks).contains(&&former.resource)
         {

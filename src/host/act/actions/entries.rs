@@ -83,7 +83,7 @@ pub(super) fn record_arrival(
     let this_host = &hostname::host(system)?;
     // A migration that slows a domU saves its cap. If such a record is left from when the domU last
     // went away, it does not describe the domain that has arrived.
-    let _ = caps::remove(system, &context.domu);
+    let _ = caps::record(&context.domu).remove(system);
     let drbd = context.drbd.clone();
     let drbd = drbd.unwrap_or_else(|| drbd_state(system, this_host));
     let now = Moment::from(system.now());

@@ -16,10 +16,11 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::disk_jobs;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
-use crate::host::store::{disk_jobs, former_replicas, last_primaries};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -141,13 +142,13 @@ pub(crate) fn take_inventory(
     };
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
-    let mut last_primaries = last_primaries::read(system);
+    let mut last_primaries = LAST_PRIMARIES.known_entries(system);
     last_primaries.retain(|name, _| filter.has_resource(name));
     Ok(Inventory {
         last_primaries,
         unfinished_disks: disk_jobs::read_all(system),
-        cancelled_disk_jobs: disk_jobs::cancelled(system),
-        former_replicas: former_replicas::read(system),
+        cancelled_disk_jobs: disk_jobs::CANCELLED.known_entries(system),
+        former_replicas: FORMER_REPLICAS.known_entries(system),
         marks,
         stalled_resyncs,
         // A stop mark is among the domU's notes, so it is damaged if those cannot be read.

@@ -1,0 +1,52 @@
+//! The records that need no code of their own.
+
+use crate::core::cluster::failed_fence::FailedFence;
+use crate::core::inventory::damage::OwnFile;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
+use crate::core::words::names::HostName;
+use crate::host::store::record::{Damage, IfFull, Record, Rules};
+
+/// The hosts from which `disk move` has taken a replica. drbd.conf no longer names them, but they
+/// still have its volumes. An entry about this host keeps it from starting a guest on its old copy.
+pub(crate) const FORMER_REPLICAS: Record<Vec<FormerReplica>> = Record::new(
+    "/var/lib/xen-migrate/former-replicas.json",
+    Rules {
+        lock: Some("former-replicas"),
+        if_full: IfFull::SpareFile,
+        audit: Some(OwnFile::FormerReplicas),
+        damage: Damage::Forbids,
+    },
+);
+
+/// Which other host has last used each resource. An entry keeps `disk` from giving up its data.
+pub(crate) const LAST_PRIMARIES: Record<LastPrimaries> = Record::new(
+    "/var/lib/xen-migrate/last-primaries.json",
+    Rules {
+        lock: None,
+        if_full: IfFull::SpareFile,
+        audit: Some(OwnFile::LastPrimaries),
+        damage: Damage::Forbids,
+    },
+);
+
+/// Which host has last written to each resource. If the replicas may differ, only an entry that
+/// names this host permits a start.
+pub(crate) const LAST_WRITERS: Record<LastWriters> = Record::new(
+    "/var/lib/xen-migrate/last-writers.json",
+    Rules {
+        lock: None,
+        if_full: IfFull::SpareFileOnly,
+        audit: None,
+        damage: Damage::CountsAsAbsent,
+    },
+);
+
+/// Why this host's last attempt to fence another has failed. Each has a file of its own, because
+/// the agents for two hosts can run at once.
+pub(crate) fn failed_fence(host: &HostName) -> Record<FailedFence> {
+    Record::at(
+        format!("/run/xen-migrate/failed-fence-{host}.json"),
+        Rules::CACHE,
+    )
+}
