@@ -53,9 +53,11 @@ impl From<Breach> for Failure {
         let rule = match breach.rule {
             judge::Rule::Harm => Rule::Safety,
             judge::Rule::MissingAlarm | judge::Rule::FalseAlarm => Rule::Truth,
-            judge::Rule::RefusedAdvice | judge::Rule::Detour | judge::Rule::LostCopy => {
-                Rule::Advice
-            }
+            judge::Rule::RefusedAdvice
+            | judge::Rule::FailedAdvice
+            | judge::Rule::Circle
+            | judge::Rule::UnknownCondition
+            | judge::Rule::LostCopy => Rule::Advice,
         };
         Failure {
             rule,

@@ -1,10 +1,9 @@
 //! Random histories of commands and faults on simulated hosts, judged against the simulator's
-//! truth. README.md says what must hold, and how to play more of them.
+//! truth. README.md says what must hold.
 
 mod caps;
 mod chores;
 mod cluster;
-mod conditions;
 mod deaths;
 mod dice;
 mod disks;

@@ -1,12 +1,13 @@
 //! An operator who types what the program advises, and nothing else. Where advice has a condition,
 //! the operator knows the truth.
 
-use crate::conditions;
 use crate::failure::{Rule, Verdict, fail};
 use crate::game::Game;
 use crate::site::{HOSTS, Keys};
 use crate::truth;
 use sim::Ran;
+use sim::judge::advice;
+use sim::judge::conditions::Answer;
 
 /// How often the operator looks at `status --fleet` before giving up.
 const ROUNDS: usize = 12;
@@ -125,9 +126,8 @@ pub fn follow_status(game: &mut Game<'_>, host: &str) -> Verdict<Ran> {
 pub fn follow_only(game: &mut Game<'_>, ran: &Ran, condition: &str) -> Verdict {
     for problem in problems(ran) {
         for advice in &problem.advice {
-            let context = [advice.command.as_str(), &problem.text];
             if matches!(&advice.when, When::If(it) if it == condition)
-                && conditions::holds(game, condition, &advice.host, context) == Some(true)
+                && holds(game, condition, advice, &problem)
             {
                 return type_advice(game, advice, &mut vec![], 0);
             }
@@ -144,19 +144,7 @@ fn follow(game: &mut Game<'_>, ran: &Ran, typed: &mut Vec<String>, depth: usize)
             applies = match &advice.when {
                 When::Always => true,
                 When::Then => applies,
-                When::If(condition) => {
-                    let context = [advice.command.as_str(), &problem.text];
-                    match conditions::holds(game, condition, &advice.host, context) {
-                        Some(holds) => holds,
-                        None => {
-                            return fail(
-                                Rule::Advice,
-                                format!("conditions.rs lacks \"{condition}\""),
-                                &[ran],
-                            );
-                        }
-                    }
-                }
+                When::If(condition) => holds(game, condition, advice, &problem),
             };
             if applies && game.is_on(&advice.host) {
                 type_advice(game, advice, typed, depth)?;
@@ -164,6 +152,21 @@ fn follow(game: &mut Game<'_>, ran: &Ran, typed: &mut Vec<String>, depth: usize)
         }
     }
     Ok(())
+}
+
+/// This operator gives up data if that starts a domU. With all hosts and links up, there is nothing
+/// to wait for.
+fn holds(game: &Game<'_>, condition: &str, advice: &Advice, problem: &Problem) -> bool {
+    let advice = advice::Advice {
+        problem: problem.text.clone(),
+        condition: Some(condition.to_string()),
+        commands: vec![(advice.host.clone(), advice.command.clone())],
+    };
+    game.truth(|fleet| match advice.answer(fleet) {
+        Answer::Yes | Answer::Gladly | Answer::Reluctantly => true,
+        Answer::Later => truth::is_whole(fleet),
+        Answer::Unwanted | Answer::OnlyAPersonKnows | Answer::No => false,
+    })
 }
 
 fn type_advice(

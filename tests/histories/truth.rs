@@ -254,24 +254,6 @@ pub fn has_split_brain(fleet: &Fleet, domu: &Domu) -> bool {
         .any(|a| hosts.iter().any(|b| are_split(fleet, domu, a, b)))
 }
 
-/// The host with the data to keep: where the domU runs, or else where it wrote last.
-pub fn keeper(fleet: &Fleet, domu: &Domu) -> &'static str {
-    let copies = copies(fleet, domu);
-    let newest = domu.hosts.iter().copied().rev().max_by_key(|host| {
-        // All resources count, so that the choice stays the same while one after the other is synced.
-        let resources = domu.resources().into_iter();
-        let last_write: u64 = resources
-            .map(|it| fleet.read_beat(host, &it, 0, domu.name))
-            .sum();
-        // A third replica has the same data as the host of a paused domU.
-        let is_paused_here = copies
-            .iter()
-            .any(|(on, it)| on == host && it.name == domu.name);
-        (last_write, is_paused_here)
-    });
-    runs_on(fleet, domu).or(newest).unwrap_or(domu.home())
-}
-
 /// The words of the domU's row in the state file of a host, after its name.
 pub fn row(fleet: &Fleet, domu: &Domu, host: &str) -> Option<Vec<String>> {
     let text = fleet.host(host).files.text(STATE_FILE)?;

@@ -3,6 +3,7 @@
 
 mod advice;
 mod any_host;
+mod judge;
 mod operator;
 
 use clap::CommandFactory;
@@ -24,6 +25,7 @@ fn main() {
         Trial::test("same-on-every-host", any_host::same_on_every_host),
         Trial::test("lines-fit-a-terminal", lines_fit_a_terminal),
     ];
+    trials.extend(judge::trials());
     for topic in entries(&root).into_iter().filter(|path| path.is_dir()) {
         for file in entries(&topic) {
             let name = file.strip_prefix(&root).unwrap().with_extension("");

@@ -46,6 +46,7 @@ pub fn judge(world: &mut World) {
 /// Judges each `lvremove`, and tries one piece of advice.
 pub fn judge_advice(world: &mut World, ran: &Ran) {
     world.note(copies::judge(&world.hosts.lab, ran));
+    world.note(advice::conditions_are_known(&world.hosts.lab, ran));
     let mut all = advice::printed_by(ran);
     all.retain(|it| world.truth(|fleet| it.answer(fleet).can_be_true()));
     let Some(advice) = world.dice.any_of(&all) else {

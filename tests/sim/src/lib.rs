@@ -272,6 +272,7 @@ impl Lab {
         let system = SimSystem::new(self, host, pid)
             .with_language(Rc::clone(&self.language.borrow()))
             .with_input(input.as_bytes());
+        let seemingly_newest = self.with(|f| f.seemingly_newest(&command));
         let ended = self.catch_kill(pid, || self.exec(&system, words, &environment));
         let (out, err) = system.take_output();
         drop(system);
@@ -304,7 +305,7 @@ impl Lab {
             err,
             events,
         };
-        self.with(|f| f.note_command(&ran));
+        self.with(|f| f.note_command(&ran, &seemingly_newest));
         ran
     }
 

@@ -1,6 +1,8 @@
-//! Advice whose condition is true succeeds.
+//! A `Fix:` works. Advice under a true condition works too, or is refused without a change and with
+//! the next step. Those steps lead to no circle.
 
 use super::conditions::{self, Answer};
+use super::refusals::{self, Standing};
 use super::{Breach, Recording, Rule, is_refused, truth};
 use crate::{Fleet, Lab, Ran};
 
@@ -15,8 +17,13 @@ const PROGRAMS: [&str; 7] = [
     "stonith_admin",
 ];
 
-/// How many refusals in a row may lead to a command that works.
-const LONGEST_DETOUR: usize = 3;
+/// How many refusals in a row are followed.
+const LONGEST_DETOUR: usize = 4;
+
+/// A person must decide, and the output says how.
+const UNDECIDED: i32 = 5;
+
+const PARTLY_DONE: i32 = 6;
 
 /// A `Fix:` or an `If …:`, with each `Then:` below it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,20 +36,58 @@ pub struct Advice {
 }
 
 impl Advice {
+    /// Panics if the table of conditions lacks that of this advice.
     pub fn answer(&self, fleet: &Fleet) -> Answer {
+        let answer = self.answer_of_table(fleet);
+        let answer = answer.unwrap_or_else(|| panic!("{}", self.lacks_answer()));
         let mut hosts = self.commands.iter().map(|(host, _)| fleet.hosts.get(host));
         if !hosts.all(|host| host.is_some_and(|it| it.powered)) {
             return Answer::No;
         }
+        answer
+    }
+
+    fn answer_of_table(&self, fleet: &Fleet) -> Option<Answer> {
         match &self.condition {
-            None => Answer::Yes,
+            None => Some(Answer::Yes),
             Some(condition) => conditions::answer(fleet, condition, self),
         }
     }
+
+    fn lacks_answer(&self) -> String {
+        format!("tests/sim/src/judge/conditions.rs lacks `{}`", self.head())
+    }
+
+    fn head(&self) -> String {
+        let condition = self.condition.as_ref();
+        condition.map_or("Fix".to_string(), |it| format!("If {it}"))
+    }
+}
+
+/// Each condition in the output has its answer, also if its command cannot be typed here.
+pub fn conditions_are_known(lab: &Lab, ran: &Ran) -> Result<(), Breach> {
+    for advice in all_printed_by(ran) {
+        let is_sentence = advice.commands[0].1.ends_with('.');
+        if !is_sentence && lab.with(|fleet| advice.answer_of_table(fleet)).is_none() {
+            return Err(Breach {
+                rule: Rule::UnknownCondition,
+                what: advice.lacks_answer(),
+                lines: Vec::new(),
+                evidence: vec![ran.clone()],
+            });
+        }
+    }
+    Ok(())
 }
 
 /// All advice in the output of a command that can be typed on the simulated hosts.
 pub fn printed_by(ran: &Ran) -> Vec<Advice> {
+    let mut all = all_printed_by(ran);
+    all.retain(|advice| advice.commands.iter().all(|(_, it)| is_simulated(it)));
+    all
+}
+
+fn all_printed_by(ran: &Ran) -> Vec<Advice> {
     let mut all: Vec<Advice> = Vec::new();
     let (mut problem, mut follows_advice) = (String::new(), false);
     for line in ran.err.lines().chain(ran.out.lines()) {
@@ -69,7 +114,6 @@ pub fn printed_by(ran: &Ran) -> Vec<Advice> {
             }
         }
     }
-    all.retain(|advice| advice.commands.iter().all(|(_, it)| is_simulated(it)));
     all
 }
 
@@ -89,15 +133,23 @@ fn is_simulated(command: &str) -> bool {
     is_known && !command.contains(['|', '>', '$'])
 }
 
-/// Types the commands, and agrees to their questions. It ends at the first that is refused.
-fn follow(hosts: &mut Recording, advice: &Advice) -> Option<Ran> {
+/// A command that has not succeeded.
+struct Setback {
+    ran: Ran,
+    change: Option<String>,
+}
+
+/// Types the commands, and agrees to their questions. It ends at the first that does not succeed.
+fn follow(hosts: &mut Recording, advice: &Advice) -> Option<Setback> {
     for (host, command) in &advice.commands {
+        let before = hosts.lab.with(|fleet| Standing::of(fleet));
         let mut ran = hosts.run_and_agree(host, command);
         while let Some(longer) = hosts.lab.with(|fleet| with_more_proof(fleet, &ran)) {
             ran = hosts.run_and_agree(host, &longer);
         }
-        if has_failed(&ran) {
-            return Some(ran);
+        if !has_succeeded(&ran) {
+            let change = hosts.lab.with(|fleet| before.first_change(fleet));
+            return Some(Setback { ran, change });
         }
     }
     None
@@ -114,55 +166,105 @@ pub fn with_more_proof(fleet: &Fleet, ran: &Ran) -> Option<String> {
     (is_true && !ran.command.contains(&option)).then(|| format!("{} {option}", ran.command))
 }
 
-fn has_failed(ran: &Ran) -> bool {
+fn has_succeeded(ran: &Ran) -> bool {
     match Vec::from_iter(ran.command.split(' '))[..] {
         // Their exit codes tell what they have found.
-        [_, "status" | "check", ..] => false,
+        [_, "status" | "check", ..] => true,
         // DRBD 8 complains if there is no connection to end.
-        ["drbdadm", "disconnect", ..] => false,
-        ["xen-migrate" | "xen-drbd-auto", ..] => is_refused(ran),
-        _ => ran.code != 0,
+        ["drbdadm", "disconnect", ..] => true,
+        _ => ran.code == 0,
     }
 }
 
+fn must_wait(fleet: &Fleet) -> bool {
+    truth::has_unnoticed_loss(fleet) || truth::has_resync(fleet)
+}
+
 /// Tries advice that `ran` has printed on a copy of the hosts, if its condition can be true. While
-/// something is armed, a living host cannot be asked or a resync runs, a refusal may be right.
+/// something is armed, a living host cannot be asked or a resync runs, a failure may be right.
 pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
-    if !lab.with(|fleet| truth::is_calm(fleet) && advice.answer(fleet).can_be_true()) {
+    if !lab.with(|fleet| advice.answer(fleet).can_be_true() && truth::is_calm(fleet)) {
         return Ok(());
     }
-    // A `Fix`, or the advice for a wish, cannot foresee a loss that DRBD has yet to notice.
-    let states_a_fact = advice
-        .condition
-        .as_ref()
-        .is_some_and(|it| !it.contains("should"));
-    if !states_a_fact && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
+    // A `Fix` cannot foresee a loss that DRBD has yet to notice.
+    if advice.condition.is_none() && lab.with(|fleet| truth::has_unnoticed_loss(fleet)) {
         return Ok(());
     }
-    let must_wait = |fleet: &Fleet| truth::has_unnoticed_loss(fleet) || truth::has_resync(fleet);
     let mut copy = Recording::copy_after(lab, must_wait);
     if copy.lab.with(|fleet| must_wait(fleet)) {
         return Ok(());
     }
-    let Some(failed) = follow(&mut copy, advice) else {
-        return Ok(());
-    };
-    let head = advice.condition.as_ref();
-    let head = head.map_or("Fix".to_string(), |condition| format!("If {condition}"));
-    let what = format!("`{head}: {}` exits with {}", failed.command, failed.code);
-    let mut breach = copy.breach(Rule::RefusedAdvice, what, "expect exit 0", &[ran, &failed]);
-    if leads_on(&mut copy, &failed, LONGEST_DETOUR) {
-        breach.rule = Rule::Detour;
-    }
-    Err(breach)
+    try_advice(&mut copy, advice, &mut vec![ran.clone()])
 }
 
-fn leads_on(hosts: &mut Recording, refusal: &Ran, steps: usize) -> bool {
-    let mut all = printed_by(refusal).into_iter();
-    let next = all.find(|it| hosts.lab.with(|fleet| it.answer(fleet).can_be_true()));
-    match next.map(|advice| follow(hosts, &advice)) {
-        None => false,
-        Some(None) => true,
-        Some(Some(refusal)) => steps > 1 && leads_on(hosts, &refusal, steps - 1),
+/// `story` has the command that gave the first advice, and each setback since.
+fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> Result<(), Breach> {
+    let Some(setback) = follow(hosts, advice) else {
+        return Ok(());
+    };
+    let ran = &setback.ran;
+    let is_repeated = story[1..].iter().any(|it| is_same_result(it, ran));
+    story.push(ran.clone());
+    let breach = |hosts: &Recording, story: &[Ran], rule, why: &str| {
+        let (head, command) = (advice.head(), &ran.command);
+        let what = format!("`{head}: {command}` exits with {}{why}", ran.code);
+        Err(hosts.breach(rule, what, "expect exit 0", &Vec::from_iter(story)))
+    };
+    let is_wanted = |it: &Advice| hosts.lab.with(|fleet| it.answer(fleet)) <= Answer::Gladly;
+    let next = printed_by(ran).into_iter().find(is_wanted);
+    let is_ours = ran.command.starts_with("xen-");
+    if !is_ours || !(is_refused(ran) || ran.code == UNDECIDED) {
+        // What is partly done is no success, until its own advice has done the rest.
+        let is_finished = ran.code == PARTLY_DONE
+            && next.is_some_and(|next| follow(hosts, &next).is_none())
+            && follow(hosts, advice).is_none();
+        if is_finished {
+            return Ok(());
+        }
+        return breach(hosts, story, Rule::FailedAdvice, "");
     }
+    if let Some(why) = fault_of_refusal(advice, &setback) {
+        return breach(hosts, story, Rule::RefusedAdvice, &why);
+    }
+    if is_repeated {
+        return breach(hosts, story, Rule::Circle, ", as before");
+    }
+    // What a person has to decide takes several pieces of advice, which the histories follow.
+    let Some(next) = next.filter(|_| is_refused(ran) && story.len() <= LONGEST_DETOUR) else {
+        return Ok(());
+    };
+    let setbacks = story.len();
+    try_advice(hosts, &next, story)?;
+    // The step has worked. Unless it takes the place of the advice, it must have cleared its way.
+    if story.len() == setbacks && !is_in_place_of(&next, ran) {
+        hosts.play("wait 90s");
+        return try_advice(hosts, advice, story);
+    }
+    Ok(())
+}
+
+/// It repeats the command with other words or on another host, or is a failover.
+fn is_in_place_of(step: &Advice, refusal: &Ran) -> bool {
+    let verb = |command: &str| command.split(' ').nth(1).map(String::from);
+    step.commands.iter().any(|(_, command)| {
+        verb(command) == verb(&refusal.command) || command.starts_with("xen-migrate failover")
+    })
+}
+
+/// Times and counts aside.
+fn is_same_result(a: &Ran, b: &Ran) -> bool {
+    let words = |ran: &Ran| ran.err.replace(|it: char| it.is_ascii_digit(), "");
+    a.host == b.host && a.command == b.command && words(a) == words(b)
+}
+
+/// The end of the sentence that tells its exit code.
+fn fault_of_refusal(advice: &Advice, setback: &Setback) -> Option<String> {
+    let ran = &setback.ran;
+    if is_refused(ran) && advice.condition.is_none() {
+        return Some(String::new());
+    }
+    if let Some(change) = setback.change.as_ref().filter(|_| is_refused(ran)) {
+        return Some(format!(", but: {change}"));
+    }
+    (!refusals::names_next_step(ran)).then(|| ", and names no next step".to_string())
 }

@@ -1,26 +1,31 @@
-//! Answers the conditions of advice (`If dom0-beta is dead: …`) truthfully.
+//! The one table of all conditions of advice (`If dom0-beta is dead: …`), each with its answer.
+//!
+//! A condition that is not here fails the test that meets it. To add one, add its line.
 
 use super::advice::Advice;
-use super::{copies, truth};
+use super::answers::*;
 use crate::Fleet;
-use crate::model::sync::Comparison;
-use crate::model::{Replica, Resource};
-use xen_drbd::core::drbd::{Connection, Role};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Of two conditions together, the later answer counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Answer {
     Yes,
-    No,
     /// It is up to the operator, and one who wants all in order says yes.
     Gladly,
-    /// It is up to the operator, and gives something up.
+    /// It is up to the operator, and gives up data to get a guest running.
     Reluctantly,
-    Unknown,
+    /// It is up to the operator, and one who wants all in order says no.
+    Unwanted,
+    /// It becomes true by a repair, by waiting, or by the advice above it.
+    Later,
+    /// The simulated hosts cannot tell, so the advice is never tried.
+    OnlyAPersonKnows,
+    No,
 }
 
 impl Answer {
     pub fn can_be_true(self) -> bool {
-        matches!(self, Answer::Yes | Answer::Gladly | Answer::Reluctantly)
+        self <= Answer::Unwanted
     }
 }
 
@@ -30,193 +35,243 @@ impl From<bool> for Answer {
     }
 }
 
-pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Answer {
-    let (here, command) = &advice.commands[0];
-    let mut named = Vec::new();
-    let mut pattern = Vec::new();
-    for word in condition.split(' ') {
-        let name = word.trim_end_matches(',');
-        if fleet.hosts.contains_key(name) {
-            named.push(name);
-            pattern.push(word.replace(name, "HOST"));
-        } else if fleet.guests.contains_key(word) {
-            pattern.push("it".to_string());
-        } else {
-            pattern.push(word.to_string());
-        }
+type Answering = fn(&Question<'_>) -> Answer;
+
+/// `HOST` stands for a host or a list of hosts, and `NAME` for any one word. The first line that
+/// fits counts. Two conditions that are joined by `, and` need no line of their own.
+const CONDITIONS: &[(&str, Answering)] = &[
+    // Whether hosts are up.
+    ("HOST is dead", are_off),
+    ("HOST are all dead", are_off),
+    ("HOST is switched off", are_off),
+    ("HOST has stayed off", are_off),
+    ("HOST is dead and its last writes may be lost", are_off),
+    (
+        "HOST is dead and its domU of this name may be lost",
+        are_off,
+    ),
+    ("its host is dead", are_silent_holders_off),
+    ("HOST is reachable", are_reachable),
+    ("HOST is reachable again", are_reachable),
+    ("HOST is up", are_reachable),
+    ("HOST is up again", are_reachable),
+    ("HOST is up and NAME should run", are_reachable),
+    ("all its hosts are up", is_fleet_whole),
+    ("you have found the cause", are_all_outlets_on),
+    // Where a guest is.
+    ("it is running on both hosts", runs_twice),
+    ("it is running only here", runs_on_another_host),
+    ("it is running there", runs_on_another_host),
+    ("the domain on HOST is the wrong one", is_not_keeper),
+    ("NAME on HOST is the wrong domain", is_wrong_domain),
+    (
+        "NAME has certainly not run on another host since",
+        has_latest_memory,
+    ),
+    ("it has, or you are unsure", may_have_old_memory),
+    ("its disks stay disconnected", has_domain_without_disks),
+    ("its home is here", is_home),
+    ("its home is another host", is_not_home),
+    // Which data is where.
+    ("HOST is StandAlone", is_standalone),
+    ("it is StandAlone again", is_any_host_standalone),
+    ("that does not help", is_any_host_standalone),
+    ("it was only disconnected by hand", has_no_split_brain),
+    ("the changes of HOST can be discarded", loses_split_brain),
+    (
+        "HOST has the discarded changes, too",
+        loses_split_brain_next,
+    ),
+    ("HOST has no changes that you need", is_not_keeper),
+    ("this host has no changes that you need", is_not_keeper),
+    ("HOST has the data to keep", is_keeper),
+    ("HOST has the disk to keep", is_keeper),
+    ("HOST has the best data that is left", has_best_data_left),
+    ("its data is not newer", has_last_write),
+    ("the failed disk has no newer data", has_last_write),
+    ("the resync is over", is_resync_over),
+    // Disks, and the work on them.
+    ("the disk of HOST is sound", is_sound),
+    (
+        "no verify has found them, or the disk of HOST is sound",
+        is_sound,
+    ),
+    ("the disk has been replaced", are_disks_blank),
+    ("all these disks have been replaced", are_disks_blank),
+    ("its logical volume is gone", is_volume_gone),
+    ("it can go on", can_disk_job_go_on),
+    ("it was interrupted", is_nothing_at_work),
+    // What an operator who wants all in order agrees to.
+    ("NAME should run", gladly),
+    ("it should run here", gladly),
+    ("NAME should run at home", gladly),
+    ("it should go home", gladly),
+    ("HOST stays up", gladly),
+    ("this host stays up", gladly),
+    ("it was not paused on purpose", gladly),
+    ("it was not stopped on purpose", gladly),
+    ("it is not being saved or migrated by hand", gladly),
+    ("no snapshot is being taken", gladly),
+    ("its memory need not be examined", gladly),
+    ("its console is of no more use", gladly),
+    ("the maintenance is over", gladly),
+    ("it is over", gladly),
+    ("the work is done", gladly),
+    ("you no longer need it", gladly),
+    ("you do not keep it as a backup", gladly),
+    ("NAME should run on HOST", gladly_if_healthy),
+    ("HOST is to be its standby", gladly_if_whole),
+    ("HOST is to be its home", gladly_if_whole),
+    ("HOST is to leave the cluster", gladly_if_whole),
+    ("it is retired", gladly_if_whole),
+    (
+        "the two hosts with disks are to go on alone, without watchdogs",
+        gladly_if_whole,
+    ),
+    // What gives up data.
+    ("its last writes may be lost", reluctantly),
+    ("the last writes may be lost", reluctantly),
+    ("the newer data cannot be rescued", gladly_if_lost_already),
+    ("what only HOST has may be lost", gladly_if_guests_went_on),
+    // What such an operator does not want, although another may.
+    ("it should be off", unwanted),
+    ("it is no longer wanted", unwanted),
+    ("it is no longer needed", unwanted),
+    ("a restart is acceptable", unwanted),
+    ("it should run on a good disk meanwhile", unwanted),
+    ("the replica is to go back", unwanted),
+    // What is not so yet when it is printed.
+    ("that is resolved", later),
+    ("that is corrected", later),
+    (
+        "HOST has just lost power, DRBD notices in half a minute",
+        later,
+    ),
+    ("it does not arrive", later),
+    ("it stays paused", later),
+    ("it shuts down later", later),
+    ("it ends after all", later),
+    ("it refuses", later),
+    ("it is running", later),
+    ("it is upgraded", later),
+    ("nothing uses it", later),
+    ("a start was interrupted", later),
+    ("xend.log shows that the migration has failed", later),
+    ("this lasts for minutes", later),
+    ("you have made room", later),
+    ("HOST has rebooted", later),
+    ("HOST is out of maintenance", later),
+    // Only a person can answer these: what a console or the hardware shows.
+    ("HOST hangs", only_a_person),
+    ("HOST still hangs after that", only_a_person),
+    ("it hangs", only_a_person),
+    ("HOST is off and cannot be fenced", only_a_person),
+    ("that host is off and cannot be fenced", only_a_person),
+    ("you have made sure that it is off", only_a_person),
+    ("you have made sure that all of them are off", only_a_person),
+    ("you have made sure that HOST is off, add", only_a_person),
+    ("the others are dead too, add", only_a_person),
+    (
+        "you can log in to HOST another way, look there",
+        only_a_person,
+    ),
+    ("the disk is in order", only_a_person),
+    ("the disk is good", only_a_person),
+    ("the disk here is sound", only_a_person),
+    ("their logical volumes are gone", only_a_person),
+    ("it is on DRBD NAME", only_a_person),
+    (
+        "it is a logical volume, not thin and without a snapshot",
+        only_a_person,
+    ),
+    ("HOST has disks of NAME", only_a_person),
+    // Only a person: what somebody has done by hand.
+    (
+        "only a paused NAME is there, and you have destroyed it",
+        only_a_person,
+    ),
+    ("no other host has changed the volume", only_a_person),
+    ("no other host lists it", only_a_person),
+    ("a disk or the table names another host", only_a_person),
+    ("it was removed on purpose", only_a_person),
+    ("it was copied from HOST", only_a_person),
+    ("its config has changed", only_a_person),
+    ("this host was renamed", only_a_person),
+    ("HOST was installed anew", only_a_person),
+    ("the other hosts were set up with ALL", only_a_person),
+    ("the peers accept only that one", only_a_person),
+    ("that is lost", only_a_person),
+    // Only a person: what is meant, or planned.
+    ("NAME is gone", only_a_person),
+    ("NAME no longer exists", only_a_person),
+    ("its home is here, add a line", only_a_person),
+    ("it is to go", only_a_person),
+    ("this host is still in the fleet", only_a_person),
+    ("HOST is a Dom0", only_a_person),
+    ("HOST is only a standby", only_a_person),
+    ("HOST cannot get a newer OpenSSH", only_a_person),
+    ("HOST should have its power back", only_a_person),
+    ("NAME should be called NAME", only_a_person),
+    ("its config is right", only_a_person),
+    ("the config here is right", only_a_person),
+    ("the config on HOST is right", only_a_person),
+    ("that one is right", only_a_person),
+    ("that is right", only_a_person),
+    ("that is wrong", only_a_person),
+    ("that is so", only_a_person),
+    ("that is HOST", only_a_person),
+    ("that is acceptable", only_a_person),
+    ("that disk is good enough here", only_a_person),
+    ("all hosts may trust each other", only_a_person),
+    ("no guest needs it", only_a_person),
+    ("it can do without", only_a_person),
+    ("the CD is not needed", only_a_person),
+    ("you mean the work on NAME", only_a_person),
+    (
+        "you do not need its data, which may be the newest",
+        only_a_person,
+    ),
+    ("you plan a shutdown", only_a_person),
+    ("it must go down all the same", only_a_person),
+    ("a host must reboot or be upgraded first", only_a_person),
+    ("one of them must go down or be upgraded", only_a_person),
+];
+
+/// `None` if the table lacks the condition.
+pub(super) fn answer(fleet: &Fleet, condition: &str, advice: &Advice) -> Option<Answer> {
+    for (pattern, answering) in CONDITIONS {
+        let Some(names) = hosts_in(fleet, condition, pattern) else {
+            continue;
+        };
+        let hosts: Option<Vec<String>> = names.iter().map(|it| fleet.resolve(it)).collect();
+        return Some(match hosts {
+            Some(hosts) => answering(&Question::new(fleet, condition, advice, hosts)),
+            // The scenario names a host that it does not simulate.
+            None => Answer::OnlyAPersonKnows,
+        });
     }
-    let pattern = pattern.join(" ");
-    if let Some(holds) = of_hosts(fleet, &pattern, here, &named) {
-        return holds.into();
-    }
-    let host = named.first().copied().unwrap_or(here);
-    let mut words = advice.commands.iter().flat_map(|(_, it)| it.split(' '));
-    let resource = words.find_map(|word| {
-        let name = word.split(':').next()?;
-        fleet.resource(name).filter(|it| it.on.contains_key(host))
-    });
-    match (pattern.as_str(), resource) {
-        ("HOST is up and it should run", _) => {
-            gladly_if(truth::is_on(fleet, host) && could_run(fleet, command))
-        }
-        ("it should run", _) => gladly_if(could_run(fleet, command)),
-        (
-            "it should run here"
-            | "it should run at home"
-            | "they should run at home"
-            | "it should go home",
-            _,
-        ) => gladly_if(fleet.resources.iter().all(truth::is_replicated)),
-        (
-            "it was not paused on purpose"
-            | "it was not stopped on purpose"
-            | "its memory need not be examined"
-            | "its console is of no more use"
-            | "it has, or you are unsure"
-            | "the maintenance is over"
-            | "the maintenance is over, and it should run"
-            | "the maintenance is over, and it should run at home"
-            | "the maintenance is over, and it should go home"
-            | "it is over"
-            | "the work is done",
-            _,
-        ) => Answer::Gladly,
-        ("the newer data cannot be rescued", _) if has_lost_last_write(fleet, command) => {
-            Answer::Gladly
-        }
-        (
-            "it should be off"
-            | "it is no longer wanted"
-            | "its last writes may be lost"
-            | "the last writes may be lost"
-            | "the newer data cannot be rescued",
-            _,
-        ) => Answer::Reluctantly,
-        // The guests have gone on without those writes.
-        ("what only HOST has may be lost", _) if truth::is_healthy(fleet) => Answer::Gladly,
-        ("its logical volume is gone", Some(resource)) => {
-            let host = command.rsplit(' ').next().unwrap_or_default();
-            let has_left = resource.on.get(host).is_some_and(|it| it.is_undefined);
-            (has_left && truth::is_whole(fleet)).into()
-        }
-        // The work on a disk needs all its hosts.
-        ("it can go on" | "it was interrupted" | "HOST is up" | "all its hosts are up", _) => {
-            truth::is_whole(fleet).into()
-        }
-        ("it should run on HOST", _) => gladly_if(truth::is_healthy(fleet)),
-        (
-            "HOST is to be its standby"
-            | "HOST is to be its home"
-            | "it is retired"
-            | "the two hosts with disks are to go on alone, without watchdogs",
-            _,
-        ) => gladly_if(truth::is_whole(fleet)),
-        ("you no longer need it", _) => {
-            gladly_if(command.starts_with("lvremove") || truth::is_whole(fleet))
-        }
-        ("its data is not newer" | "the failed disk has no newer data", _) => {
-            let mut guests = command
-                .split(' ')
-                .filter(|it| fleet.guests.contains_key(*it));
-            guests
-                .any(|it| truth::has_last_write(fleet, it, here) && could_run(fleet, command))
-                .into()
-        }
-        ("you have found the cause", _) => {
-            let mut hosts = fleet.hosts.values();
-            hosts.all(|host| host.outlets_off.is_empty()).into()
-        }
-        ("the disk has been replaced", Some(resource)) => resource.on[host].blank.into(),
-        ("the disk of HOST is sound", Some(resource)) => {
-            (resource.on[host].role == Role::Primary && truth::is_whole(fleet)).into()
-        }
-        ("all these disks have been replaced", _) => {
-            let mut disks = command
-                .split(' ')
-                .filter_map(|name| fleet.replica(host, name));
-            disks.all(|it| it.blank).into()
-        }
-        ("HOST has the best data that is left", Some(resource)) => {
-            let mut others = resource.on.iter().filter(|(other, _)| *other != host);
-            (truth::is_whole(fleet)
-                && others.all(|(_, it)| it.is_undefined || !copies::is_whole(it)))
-            .into()
-        }
-        ("HOST is StandAlone", Some(resource)) => {
-            let replica = &resource.on[host];
-            let mut links = replica.peers.values();
-            (replica.up && links.any(|it| it.state == Connection::StandAlone)).into()
-        }
-        ("the changes of HOST can be discarded", Some(resource)) => {
-            let loses_to = |(other, replica): (&String, &Replica)| {
-                truth::last_write(replica) > truth::last_write(&resource.on[host])
-                    && fleet.compare(&resource.name, host, other) == Comparison::SplitBrain
-            };
-            resource.on.iter().any(loses_to).into()
-        }
-        _ => Answer::Unknown,
-    }
+    let (first, second) = condition.split_once(", and ")?;
+    Some(answer(fleet, first, advice)?.max(answer(fleet, second, advice)?))
 }
 
-/// Nobody wants what another problem of the same report rules out.
-fn gladly_if(is_possible: bool) -> Answer {
-    if is_possible {
-        Answer::Gladly
-    } else {
-        Answer::No
+/// The words that `HOST` stands for, if the condition fits the pattern.
+fn hosts_in<'a>(fleet: &Fleet, condition: &'a str, pattern: &str) -> Option<Vec<&'a str>> {
+    let mut hosts = Vec::new();
+    let mut words = condition.split(' ');
+    for expected in pattern.split(' ') {
+        let mut word = words.next()?;
+        if expected == "HOST" {
+            while let Some(host) = word.strip_suffix(',') {
+                hosts.push(host);
+                word = words.next()?;
+            }
+            hosts.push(word);
+        } else if expected != "NAME" && expected != word {
+            return None;
+        }
     }
-}
-
-/// The command names a guest whose last write is on none of its present hosts.
-fn has_lost_last_write(fleet: &Fleet, command: &str) -> bool {
-    let mut guests = command
-        .split(' ')
-        .filter(|it| fleet.guests.contains_key(*it));
-    guests.any(|guest| {
-        let mut hosts = truth::holders(fleet, guest).into_iter();
-        !hosts.any(|host| truth::has_last_write(fleet, guest, host))
-    })
-}
-
-/// The command names a guest that has run. A living host has its disks, no other guest has taken
-/// them since, and DRBD's link between its living hosts is not cut.
-fn could_run(fleet: &Fleet, command: &str) -> bool {
-    let mut words = command.split(' ');
-    let Some(guest) = words.find(|it| fleet.guests.contains_key(*it)) else {
-        return false;
+    let is_host = |word: &&str| {
+        word.contains(|it: char| it.is_ascii_digit()) || fleet.resolve(word).is_some()
     };
-    if truth::runs_on(fleet, guest).is_some() {
-        return true;
-    }
-    let mut hosts = truth::holders(fleet, guest);
-    hosts.retain(|host| truth::is_on(fleet, host));
-    let is_usable = |resource: &Resource| {
-        let is_free = resource.on.values().all(|it| it.openers.is_empty());
-        let mut replicas = hosts.iter().filter_map(|host| resource.on.get(*host));
-        (is_free || resource.is_shared()) && replicas.any(copies::is_whole)
-    };
-    let reaches_all = |host: &&str| hosts.iter().all(|other| fleet.drbd_path(host, other));
-    truth::resources_of(fleet, guest).into_iter().all(is_usable) && hosts.iter().all(reaches_all)
-}
-
-/// The conditions that ask whether hosts are up. In `pattern`, HOST stands for each of `named`.
-pub fn of_hosts(fleet: &Fleet, pattern: &str, here: &str, named: &[&str]) -> Option<bool> {
-    Some(match pattern {
-        "HOST is dead"
-        | "HOST is dead as well"
-        | "HOST, HOST are all dead"
-        | "HOST, HOST, HOST are all dead"
-        | "HOST is switched off"
-        | "HOST has stayed off"
-        | "HOST, HOST has stayed off"
-        | "HOST is dead, and HOST has stayed off"
-        | "HOST is dead and its domU of this name may be lost"
-        | "HOST is dead and its last writes may be lost" => {
-            named.iter().all(|name| !truth::is_on(fleet, name))
-        }
-        "HOST is reachable" | "HOST is reachable again" | "HOST is up again" => {
-            named.iter().all(|name| fleet.ssh_path(here, name))
-        }
-        _ => return None,
-    })
+    (words.next().is_none() && hosts.iter().all(is_host)).then_some(hosts)
 }

@@ -1,6 +1,7 @@
 //! What the operator has asked for, taken from the typed commands and not from the program's records.
 
 use super::{is_refused, truth};
+use crate::model::sync::Comparison;
 use crate::{Fleet, Ran};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,8 +32,17 @@ pub enum Wish {
     Unclear,
 }
 
-/// How a failover warns of old data.
-const WARNINGS: [&str; 3] = ["older than", "will be lost", "writes are lost"];
+/// How a failover says that the data of a certain guest or disk is old, or may be. Its routine
+/// warnings, which it gives whatever the data is, are not among them.
+const WARNINGS_OF_OLD_DATA: [&str; 4] = [
+    "older than on",
+    "has the old data of",
+    "They will be lost, unless",
+    "Only what was written there",
+];
+
+/// Guests, each with a host on which nothing shows that its data is old.
+pub(crate) type SeeminglyNewest = Vec<(String, String)>;
 
 impl Fleet {
     pub(crate) fn note_start(&mut self, name: &str, host: &str, resources: Vec<String>) {
@@ -91,7 +101,49 @@ impl Fleet {
         }
     }
 
-    pub(crate) fn note_command(&mut self, ran: &Ran) {
+    /// Before a command. Only a failover needs the result.
+    pub(crate) fn seemingly_newest(&self, command: &str) -> SeeminglyNewest {
+        let mut places = Vec::new();
+        if !command.split(' ').any(is_failover) {
+            return places;
+        }
+        for guest in self.guests.keys() {
+            let mut hosts = truth::holders(self, guest);
+            hosts.retain(|host| self.seems_newest(guest, host));
+            places.extend(hosts.iter().map(|it| (guest.clone(), it.to_string())));
+        }
+        places
+    }
+
+    /// DRBD calls the disks UpToDate, and no host that can be asked has more.
+    fn seems_newest(&self, guest: &str, host: &str) -> bool {
+        truth::resources_of(self, guest).iter().all(|resource| {
+            let mut asked = truth::hosts_of(resource);
+            asked.retain(|other| truth::can_ask(self, host, other));
+            let is_ahead = |other: &&str| truth::lacks_writes(self, &resource.name, host, other);
+            resource.on.get(host).is_some_and(|it| it.is_up_to_date())
+                && !asked.iter().any(is_ahead)
+        })
+    }
+
+    /// The stated limit of a failover: a dead host had gone on alone, and `host` could not know.
+    fn has_dead_host_gone_on(&self, guest: &str, host: &str) -> bool {
+        let is_taken_here = truth::runs_on(self, guest).is_none_or(|it| it == host);
+        let mut resources = truth::resources_of(self, guest).into_iter();
+        let has_gone_on = resources.any(|resource| {
+            let mut dead = resource.on.keys().filter(|it| !truth::is_on(self, it));
+            dead.any(|other| {
+                let generations = self.compare(&resource.name, host, other);
+                matches!(
+                    generations,
+                    Comparison::SecondNewer | Comparison::SplitBrain
+                ) || truth::lacks_writes(self, &resource.name, host, other)
+            })
+        });
+        truth::is_on(self, host) && is_taken_here && has_gone_on
+    }
+
+    pub(crate) fn note_command(&mut self, ran: &Ran, before: &SeeminglyNewest) {
         // The guest's writes show only its first start on a disk.
         for (name, guest) in self.guests.clone() {
             let is_start = ran.command == format!("xen-migrate start {name}")
@@ -124,13 +176,15 @@ impl Fleet {
         }
         let said = format!("{} {}", ran.err, ran.out);
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
-        let is_failover = matches!(verb, "failover" | "force-start");
-        let accepts_old_data = arguments.contains(&"--accept-old-data")
-            || is_failover && WARNINGS.iter().any(|words| said.contains(words));
+        let is_failover = is_failover(verb);
+        let mut warnings = Vec::from_iter(said.split("WARNING: "));
+        warnings.retain(|it| WARNINGS_OF_OLD_DATA.iter().any(|words| it.contains(words)));
 
         for name in Vec::from_iter(self.guests.keys().cloned()) {
             let is_named = arguments.first() != Some(&"ALL") && arguments.contains(&name.as_str());
             let is_running = truth::runs_on(self, &name).is_some();
+            let mut places = before.iter().filter(|(guest, _)| *guest == name);
+            let could_not_know = places.any(|(_, host)| self.has_dead_host_gone_on(&name, host));
             let guest = self.guests.get_mut(&name).expect("listed");
             let is_start = is_failover || matches!(verb, "start" | "restart");
             guest.wish = match verb {
@@ -142,10 +196,14 @@ impl Fleet {
                 _ if is_start && guest.wish == Wish::Off => Wish::Unclear,
                 _ => guest.wish,
             };
-            let is_meant = is_named
-                || said.contains(&name)
-                || guest.resources.iter().any(|it| said.contains(it));
-            if accepts_old_data && is_meant {
+            let is_meant_by = |text: &str| {
+                is_named
+                    || text.contains(&name)
+                    || guest.resources.iter().any(|it| text.contains(it))
+            };
+            let is_warned = is_failover && warnings.iter().any(|it| is_meant_by(it));
+            let is_accepted = arguments.contains(&"--accept-old-data") || could_not_know;
+            if is_warned || is_accepted && is_meant_by(&said) {
                 guest.may_start_on_old_data = true;
                 guest.may_fork = true;
             }
@@ -156,4 +214,8 @@ impl Fleet {
             _ => false,
         };
     }
+}
+
+fn is_failover(verb: &str) -> bool {
+    matches!(verb, "failover" | "force-start")
 }

@@ -2,7 +2,7 @@
 //!
 //! * [`harm`]: no guest runs twice, or on old data without consent.
 //! * [`alarms`]: a guest that should run and does not is CRITICAL, and a healthy fleet is not.
-//! * [`advice`]: advice whose condition is true succeeds.
+//! * [`advice`]: a `Fix:` works. Other advice works, or is refused as [`refusals`] demands.
 //! * [`copies`]: no advised `lvremove` costs the last whole or the newest copy of a disk.
 //!
 //! The fourth rule, that any host may die after OK, needs Pacemaker's part, which the histories
@@ -10,10 +10,12 @@
 
 pub mod advice;
 pub mod alarms;
+mod answers;
 pub mod conditions;
 pub mod copies;
 pub mod guests;
 pub mod harm;
+pub mod refusals;
 pub mod truth;
 
 use crate::{Fleet, Lab, Ran, script};
@@ -24,10 +26,14 @@ pub enum Rule {
     /// A guest is down, and that is not CRITICAL.
     MissingAlarm,
     FalseAlarm,
-    /// Advice is refused, and so is all true advice of that refusal.
+    /// A `Fix:` is refused, or the refusal of other advice changes something or names no step.
     RefusedAdvice,
-    /// Advice is refused, but the refusal advises a command that works.
-    Detour,
+    /// Advice is not refused, and yet does not succeed: it exits with 1 or 6, or a tool fails.
+    FailedAdvice,
+    /// The advice of a refusal leads back to that refusal.
+    Circle,
+    /// The table of [`conditions`] lacks one.
+    UnknownCondition,
     /// An advised `lvremove` would cost the last whole or the newest copy of a disk.
     LostCopy,
 }

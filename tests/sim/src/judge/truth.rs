@@ -2,6 +2,7 @@
 
 use super::guests::Wish;
 use crate::Fleet;
+use crate::model::sync::Comparison;
 use crate::model::{Domain, Replica, Resource};
 use std::collections::BTreeSet;
 use xen_drbd::core::drbd::Role;
@@ -34,7 +35,7 @@ pub fn can_ask(fleet: &Fleet, host: &str, other: &str) -> bool {
 }
 
 /// All domains of a guest, with their hosts.
-fn domains<'a>(fleet: &'a Fleet, guest: &str) -> Vec<(&'a str, &'a Domain)> {
+pub fn domains<'a>(fleet: &'a Fleet, guest: &str) -> Vec<(&'a str, &'a Domain)> {
     let mut domains = Vec::new();
     for host in fleet.hosts.values() {
         let own = host.domains.iter().filter(|domain| domain.guest == guest);
@@ -68,6 +69,12 @@ pub fn table_of(fleet: &Fleet, host: &str) -> Vec<String> {
     let names = table.lines().filter_map(|it| it.split_whitespace().next());
     let names = names.filter(|name| !name.starts_with('#'));
     names.map(String::from).collect()
+}
+
+/// The first host whose table lists the guest.
+pub fn home_of<'a>(fleet: &'a Fleet, guest: &str) -> Option<&'a str> {
+    let mut hosts = fleet.hosts.keys().map(String::as_str);
+    hosts.find(|host| table_of(fleet, host).iter().any(|it| it == guest))
 }
 
 /// The guests that the tables and the boot folders of all hosts name.
@@ -243,6 +250,30 @@ pub fn has_last_write(fleet: &Fleet, guest: &str, host: &str) -> bool {
     let last = fleet.acknowledged.get(guest).copied().unwrap_or(0);
     let mut resources = resources_of(fleet, guest).into_iter();
     resources.all(|it| fleet.read_beat(host, &it.name, 0, guest) >= last)
+}
+
+pub fn lacks_writes(fleet: &Fleet, resource: &str, host: &str, other: &str) -> bool {
+    let comparison = fleet.compare_data(resource, host, other);
+    matches!(comparison, Comparison::SecondNewer | Comparison::SplitBrain)
+}
+
+/// The host with the data to keep: where the guest runs, or else where it wrote last.
+pub fn keeper<'a>(fleet: &'a Fleet, guest: &str) -> Option<&'a str> {
+    let (domains, home) = (domains(fleet, guest), home_of(fleet, guest));
+    let hosts = holders(fleet, guest).into_iter().rev();
+    let newest = hosts.max_by_key(|host| {
+        // All resources count, so that the choice stays the same while one after the other is synced.
+        let resources = resources_of(fleet, guest).into_iter();
+        let last_write: u64 = resources
+            .map(|it| fleet.read_beat(host, &it.name, 0, guest))
+            .sum();
+        // A third replica has the same data as the host of a paused guest.
+        let is_paused_here = domains
+            .iter()
+            .any(|(on, it)| on == host && it.name == guest);
+        (last_write, is_paused_here, home == Some(host))
+    });
+    runs_on(fleet, guest).or(newest)
 }
 
 /// Each disk of the guest is on another host too, which has its last write.

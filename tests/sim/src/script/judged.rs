@@ -17,6 +17,10 @@ impl Player {
     /// The runner follows `Fix:`, and asks more of it.
     pub(super) fn note_advice(&mut self, ran: &Ran) {
         self.breaches.extend(copies::judge(&self.lab, ran).err());
+        if let Err(breach) = advice::conditions_are_known(&self.lab, ran) {
+            self.breaches.push(breach);
+            return;
+        }
         let mut all = advice::printed_by(ran);
         all.retain(|it| it.condition.is_some());
         all.retain(|it| self.lab.with(|fleet| it.answer(fleet).can_be_true()));

@@ -1,0 +1,172 @@
+//! The judge objects where it should. The advice is made up here, so that these tests do not depend
+//! on a fault of the program.
+
+use libtest_mimic::{Failed, Trial};
+use sim::judge::refusals::Standing;
+use sim::judge::{Recording, Rule, advice, harm};
+use sim::{Kind, Ran, script};
+
+const PAIR: &str = "pair 8.4 xl script\nguarded web\n";
+const SYNC: &str = "dom0-alpha$ xen-migrate check --sync-only";
+const FAILOVER: &str = "xen-migrate failover web --reason burnt";
+
+type Test = fn() -> Result<(), Failed>;
+
+pub fn trials() -> Vec<Trial> {
+    let tests: [(&str, Test); 9] = [
+        (
+            "routine-warning-is-no-consent",
+            routine_warning_is_no_consent,
+        ),
+        ("writes-behind-a-cut-link", writes_behind_a_cut_link),
+        ("exit-1-is-no-success", exit_1_is_no_success),
+        ("exit-6-is-no-success", exit_6_is_no_success),
+        ("unknown-condition", unknown_condition),
+        ("only-a-condition-excuses", only_a_condition_excuses),
+        ("refusal-without-a-step", refusal_without_a_step),
+        ("refusal-with-a-change", refusal_with_a_change),
+        ("circle", circle),
+    ];
+    let trial = |(name, test)| Trial::test(format!("the-judge/{name}"), test);
+    tests.into_iter().map(trial).collect()
+}
+
+fn hosts_after(more_fleet: &str, lines: &[&str]) -> Result<Recording, Failed> {
+    let mut hosts = Recording {
+        lab: script::set_up(&format!("{PAIR}{more_fleet}"))?,
+        lines: Vec::new(),
+    };
+    for line in lines {
+        hosts.play(*line);
+    }
+    Ok(hosts)
+}
+
+/// What the judge says if a command on `host` prints this line of advice.
+fn objection(hosts: &mut Recording, host: &str, line: &str) -> Option<(Rule, String)> {
+    let ran = Ran {
+        out: line.to_string(),
+        ..hosts.run(host, "true")
+    };
+    let advice = &advice::printed_by(&ran)[0];
+    let breach = advice::judge(&hosts.lab, &ran, advice).err()?;
+    Some((breach.rule, breach.what))
+}
+
+fn routine_warning_is_no_consent() -> Result<(), Failed> {
+    let mut hosts = hosts_after("", &[SYNC, "pass 30s", "power off dom0-alpha", "pass 60s"])?;
+    // As if the program had chosen the wrong disk.
+    hosts.lab.with(|fleet| {
+        let resource = fleet.resource_mut("web").expect("of the pair");
+        let replica = resource.on.get_mut("dom0-beta").expect("of the pair");
+        replica.data[0].insert("web".to_string(), 1);
+    });
+    let ran = hosts.run_and_agree("dom0-beta", FAILOVER);
+    assert!(ran.err.contains("will be lost"), "{}", ran.err);
+    hosts.play("pass 10s");
+    let breach = hosts.lab.with(harm::judge).err().ok_or("no objection")?;
+    assert!(breach.what.starts_with("StaleData"), "{}", breach.what);
+    assert!(!hosts.lab.fleet().guests["web"].may_fork);
+    Ok(())
+}
+
+/// The survivor cannot know of them, which is a stated limit.
+fn writes_behind_a_cut_link() -> Result<(), Failed> {
+    let cut = "cut dom0-alpha dom0-beta";
+    let lines = [SYNC, cut, "pass 2m", "power off dom0-alpha", "pass 60s"];
+    let mut hosts = hosts_after("", &lines)?;
+    hosts.run_and_agree("dom0-beta", FAILOVER);
+    hosts.play("pass 10s");
+    let excused = hosts.lab.with(harm::judge).map_err(|it| it.what)?;
+    assert!(excused.contains(&Kind::StaleData));
+    Ok(())
+}
+
+fn exit_1_is_no_success() -> Result<(), Failed> {
+    let mut hosts = hosts_after("", &[])?;
+    let line = "If it should run on dom0-beta: xen-migrate migrate web --timeout 2s";
+    let (rule, what) = objection(&mut hosts, "dom0-alpha", line).ok_or("no objection")?;
+    assert_eq!(rule, Rule::FailedAdvice);
+    assert!(what.ends_with("exits with 1"), "{what}");
+    Ok(())
+}
+
+fn exit_6_is_no_success() -> Result<(), Failed> {
+    let lines = [SYNC, "power off dom0-alpha", "pass 60s"];
+    let mut hosts = hosts_after("memory dom0-beta 2200", &lines)?;
+    let line =
+        "If dom0-alpha is dead: xen-migrate failover ALL --host dom0-alpha --fleet --reason '...'";
+    let (rule, what) = objection(&mut hosts, "dom0-beta", line).ok_or("no objection")?;
+    assert_eq!(rule, Rule::FailedAdvice);
+    assert!(what.ends_with("exits with 6"), "{what}");
+    Ok(())
+}
+
+fn unknown_condition() -> Result<(), Failed> {
+    for command in ["xen-migrate start web", "reboot"] {
+        let script = format!("dom0-alpha$ echo 'If the moon is full: {command}'");
+        let broken = script::play(PAIR, &script)?.broken;
+        assert!(
+            broken[0].contains("lacks `If the moon is full`"),
+            "{broken:?}"
+        );
+    }
+    Ok(())
+}
+
+fn only_a_condition_excuses() -> Result<(), Failed> {
+    let mut hosts = hosts_after("memory dom0-beta 2200", &[])?;
+    let line = "If web should run on dom0-beta: xen-migrate migrate web";
+    assert_eq!(objection(&mut hosts, "dom0-alpha", line), None);
+    let found = objection(&mut hosts, "dom0-alpha", "Fix: xen-migrate migrate web");
+    assert_eq!(found.map(|it| it.0), Some(Rule::RefusedAdvice));
+    Ok(())
+}
+
+fn refusal_without_a_step() -> Result<(), Failed> {
+    let mut hosts = hosts_after("", &[])?;
+    let line = "If it should run: xen-migrate start --no-such-option web";
+    let (_, what) = objection(&mut hosts, "dom0-alpha", line).ok_or("no objection")?;
+    assert!(what.ends_with("names no next step"), "{what}");
+    Ok(())
+}
+
+fn refusal_with_a_change() -> Result<(), Failed> {
+    for change in [
+        "dom0-alpha$ xl pause web",
+        "dom0-beta$ drbdadm disconnect web",
+        "table dom0-beta: mail dom0-alpha",
+    ] {
+        let mut hosts = hosts_after("", &[])?;
+        let before = Standing::of(&hosts.lab.fleet());
+        hosts.play("dom0-alpha$ xen-migrate status --fleet");
+        assert_eq!(before.first_change(&hosts.lab.fleet()), None);
+        hosts.play(change);
+        assert!(
+            before.first_change(&hosts.lab.fleet()).is_some(),
+            "{change}"
+        );
+    }
+    Ok(())
+}
+
+/// The refusal says to end the maintenance, and the advice begins it again.
+fn circle() -> Result<(), Failed> {
+    let mut hosts = hosts_after("", &[])?;
+    let commands = [
+        (
+            "dom0-beta",
+            "xen-migrate maintenance --for 1h --reason work",
+        ),
+        ("dom0-alpha", "xen-migrate migrate web"),
+    ];
+    let advice = advice::Advice {
+        problem: String::new(),
+        condition: Some("it should run on dom0-beta".to_string()),
+        commands: Vec::from_iter(commands.map(|(host, it)| (host.into(), it.into()))),
+    };
+    let ran = hosts.run("dom0-alpha", "true");
+    let breach = advice::judge(&hosts.lab, &ran, &advice).err();
+    assert_eq!(breach.map(|it| it.rule), Some(Rule::Circle));
+    Ok(())
+}

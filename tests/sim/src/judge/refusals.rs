@@ -1,0 +1,127 @@
+//! A refusal changes nothing, and names the next step.
+
+use crate::model::Host;
+use crate::{Fleet, Ran};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use xen_drbd::core::drbd::Connection;
+
+const STATE: &str = "/var/lib/xen-migrate";
+
+/// The operator's files, the state file and the jobs.
+const FOLDERS: [&str; 5] = [
+    "/etc/xen",
+    "/etc/xen/drbd-auto",
+    "/etc/drbd.d",
+    "/etc/corosync",
+    "/var/lib/xen-migrate/disk-jobs",
+];
+
+/// How a step begins, be it a command or an instruction in words.
+const FIRST_WORDS: &str = "Add Boot Bring Change Check Compare Copy Correct Create Define Delete \
+    Destroy Enable Fix Free Give If Install Make Migrate Mount Move Name Put Remove Rename Repair \
+    Replace Restore Run See Set To Try Upgrade Use";
+
+/// All that a refusal must leave alone.
+pub struct Standing {
+    facts: BTreeSet<String>,
+    /// These may get fewer: any command may notice that such a host is back.
+    called_dead: BTreeSet<String>,
+}
+
+impl Standing {
+    pub fn of(fleet: &Fleet) -> Standing {
+        let (mut facts, mut called_dead) = (BTreeSet::new(), BTreeSet::new());
+        for host in fleet.hosts.values() {
+            let own = [
+                guests_of(fleet, host),
+                disks_of(fleet, host),
+                files_of(host),
+            ]
+            .concat();
+            facts.extend(own.iter().map(|it| format!("{}: {it}", host.name)));
+            let dead = json(host, &format!("{STATE}/dead-hosts.json")).to_string();
+            for other in fleet.hosts.keys() {
+                if dead.contains(&format!("\"host\":\"{other}\"")) {
+                    called_dead.insert(format!("{} calls {other} dead", host.name));
+                }
+            }
+        }
+        Standing { facts, called_dead }
+    }
+
+    pub fn first_change(&self, fleet: &Fleet) -> Option<String> {
+        let now = Standing::of(fleet);
+        let new = now.facts.difference(&self.facts);
+        let mut new = new.chain(now.called_dead.difference(&self.called_dead));
+        let mut gone = self.facts.difference(&now.facts);
+        let gone = gone.next().map(|it| format!("no more {it}"));
+        new.next().cloned().or(gone)
+    }
+}
+
+/// The domains, the stop marks and the takeovers.
+fn guests_of(fleet: &Fleet, host: &Host) -> Vec<String> {
+    let mut facts = Vec::new();
+    for domain in &host.domains {
+        facts.push(format!(
+            "{} {} {}",
+            domain.name,
+            domain.id,
+            domain.letters()
+        ));
+    }
+    for guest in fleet.guests.keys() {
+        let notes = json(host, &format!("{STATE}/domus/{guest}.json"));
+        facts.push(format!("{guest} stopped {}", notes["mark"]["off"] == true));
+        facts.push(format!("{guest} takeover {}", notes["takeover"]));
+    }
+    facts
+}
+
+fn disks_of(fleet: &Fleet, host: &Host) -> Vec<String> {
+    let mut facts = Vec::new();
+    for volume in &host.volumes {
+        facts.push(format!("{} has {} bytes", volume.path(), volume.bytes));
+    }
+    for resource in &fleet.resources {
+        let Some(replica) = resource.on.get(&host.name) else {
+            continue;
+        };
+        let name = &resource.name;
+        facts.push(format!("{name} {} {:?}", replica.role, replica.options));
+        facts.push(format!("{name} UpToDate {}", replica.is_up_to_date()));
+        for (peer, link) in &replica.peers {
+            let is_standalone = link.state == Connection::StandAlone;
+            facts.push(format!("{name} StandAlone from {peer} {is_standalone}"));
+        }
+    }
+    facts
+}
+
+fn files_of(host: &Host) -> Vec<String> {
+    let mut facts = Vec::new();
+    for folder in FOLDERS {
+        for name in host.files.list(folder).unwrap_or_default() {
+            let text = host.files.text(&format!("{folder}/{name}"));
+            let text = text.unwrap_or_default();
+            let lines = text.lines().filter(|line| !line.starts_with('#'));
+            facts.extend(lines.map(|line| format!("{folder}/{name} has {line}")));
+        }
+    }
+    facts
+}
+
+fn json(host: &Host, path: &str) -> Value {
+    serde_json::from_str(&host.files.text(path).unwrap_or_default()).unwrap_or_default()
+}
+
+/// With a command, an option to add, or an instruction in words.
+pub fn names_next_step(refusal: &Ran) -> bool {
+    let lines = refusal.err.lines().chain(refusal.out.lines());
+    let mut sentences = lines.flat_map(|line| line.trim().split(". "));
+    sentences.any(|sentence| {
+        let first = sentence.split([' ', ':']).next();
+        FIRST_WORDS.split(' ').any(|word| Some(word) == first) || sentence.contains(", add: ")
+    })
+}
