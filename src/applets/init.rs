@@ -173,10 +173,7 @@ fn hosts_for_new_entry(
         if runs_here {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = OwnCommand::Rebalance.to_string();
-            let mut bring_home = Advice::If(msg!("it should go home"), command);
-            if in_fleet.on(home).is_some_and(|it| it.is_in_maintenance) {
-                bring_home = bring_home.after_maintenance().on(home);
-            }
+            let bring_home = Advice::If(msg!("it should go home"), command);
             console.print_with_advice(To::Err, &text, &[bring_home], ADVICE_INDENT);
         }
         return Ok(None);

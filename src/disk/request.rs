@@ -7,6 +7,7 @@ use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, NewSize
 use crate::core::disk::add::copied_image;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
+use crate::core::disk::plan::unreachable;
 use crate::core::disk::request::{DiskRequest, DiskWish};
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{HostName, has_host, join};
@@ -167,7 +168,7 @@ fn check_named_hosts(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<()
         } else if matches!(verb, DiskVerb::Move { from, .. } if *from == host) {
             continue;
         }
-        return Err(Failure::of_note(Exit::Unreachable, why));
+        return Err(unreachable(why));
     }
     Ok(())
 }

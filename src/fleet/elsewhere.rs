@@ -8,13 +8,11 @@ use super::ask_all;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::right_host::{CommandIntent, WayThroughHome};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::{domu_lists, history};
-use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 
@@ -52,25 +50,6 @@ pub(crate) fn advice_at_home(
         on_host.advice_to_bring_here(command.clone())
     });
     advice.unwrap_or_else(|| command.on(home))
-}
-
-/// The advice to send a visitor home from here, after what the home needs first.
-pub(crate) fn advice_to_send_home(
-    context: Context<'_>,
-    domu: &DomuName,
-    home: &HostName,
-) -> Advice {
-    let migrate = OwnCommand::Migrate { domu, to: home }.as_fix_if(msg!("it should go home"));
-    let advice = ask_home(context, domu, home, |on_host| {
-        let unfinished = on_host.state_entry.filter(|it| it.is_unfinished());
-        let recover = unfinished.map(|_| OwnCommand::Recover(domu).to_string());
-        if on_host.is_in_maintenance {
-            let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should go home"));
-            return on_host.advice_to_bring_here(reverse.preceded_by(Vec::from_iter(recover)));
-        }
-        migrate.clone().preceded_by(Vec::from_iter(recover))
-    });
-    advice.unwrap_or(migrate)
 }
 
 /// The advice to take a visitor to a third host by way of its home. If the home is asked and its

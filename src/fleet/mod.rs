@@ -19,8 +19,7 @@ pub(crate) use ask::{
 };
 pub(crate) use dependents::{dependents, dependents_in};
 pub(crate) use elsewhere::{
-    advice_at_home, advice_through_home, advice_to_send_home, other_host_of_domu, pass_command,
-    redirect_to_right_host,
+    advice_at_home, advice_through_home, other_host_of_domu, pass_command, redirect_to_right_host,
 };
 pub(crate) use local::{LocalStatus, full_inventory, known_domus, unmanaged_domains};
 pub(crate) use table_faults::table_faults;

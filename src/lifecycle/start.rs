@@ -5,13 +5,12 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Problem};
+use crate::core::fleet::{Domu, Fleet, Problem};
 use crate::core::host_facts::contact::Ability;
-use crate::core::lifecycle::configs;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::placement::HostRecords;
 use crate::core::start::StartCause;
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
@@ -186,30 +185,11 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     if !here.has_config_for_boot && !is_taken_over && !starts_at_home {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
-    // The advice is to type `reverse` on the home. If the home has answered that it is in
-    // maintenance, the advice adds that this has to end first.
     let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
-    let advice = match domu.on(home) {
-        // `status` says how to make them equal, which has to come first.
-        _ if domu.disks().any(|it| it.replica.differs_from_a_peer()) => {
-            OwnCommand::StatusOfFleet.as_see()
-        }
-        Some(on_home) => correction_of_config(here, on_home)
-            .unwrap_or_else(|| on_home.advice_to_bring_here(reverse)),
-        None => reverse.on(home),
-    };
     let indent = 2;
     context
         .console
-        .print_with_advice(To::Warning, &text, &[advice], indent);
-}
-
-/// The domU cannot go home while the config there lacks one of the disks that it has here.
-fn correction_of_config(here: &DomuOnHost<'_>, home: &DomuOnHost<'_>) -> Option<Advice> {
-    let (here, home) = (here.snapshot?, home.snapshot?);
-    let missing = configs::missing_disks(here, home);
-    let (_, advice) = configs::describe_missing_disks(home, home.config.found()?, &missing);
-    (!missing.is_empty()).then_some(advice)
+        .print_with_advice(To::Warning, &text, &[reverse.on(home)], indent);
 }
 
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.

@@ -125,18 +125,21 @@ impl ClusterFacts {
             let text = msg!(
                 "A watchdog needs three hosts, or --qdevice: of two alone, the survivor would reset itself too."
             );
-            let mut obstacles = self.obstacles_of_running_cluster();
-            let can_go_on = had_watchdog && obstacles.is_empty();
-            obstacles.insert(
-                0,
-                Note::new(text, can_go_on.then(Advice::give_up_watchdogs)),
+            let give_up = Advice::If(
+                msg!("the two hosts with disks are to go on alone, without watchdogs"),
+                format!("{} --no-qdevice", OwnCommand::SetupCluster),
             );
-            return Err(obstacles);
+            return Err(vec![Note::new(text, had_watchdog.then_some(give_up))]);
         }
 
         let mut obstacles = self.obstacles_of_software(has_watchdog);
         obstacles.extend(self.obstacles_of_fencing(has_watchdog));
-        obstacles.extend(self.obstacles_of_running_cluster());
+        obstacles.extend(self.retired_but_online());
+        obstacles.extend(self.note_for(
+            |facts| facts.is_in_maintenance,
+            msg!("the cluster is in maintenance"),
+            Some(OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"))),
+        ));
         let Some(first_link) = self.first_link() else {
             let text = msg!(
                 "The hosts have no common network: each must reach all others from one address."
@@ -367,16 +370,6 @@ impl ClusterFacts {
         let mut others = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
         others.retain(|host| !has_host(&fleet, host));
         others
-    }
-
-    fn obstacles_of_running_cluster(&self) -> Vec<Note> {
-        let mut obstacles = self.retired_but_online();
-        obstacles.extend(self.note_for(
-            |facts| facts.is_in_maintenance,
-            msg!("the cluster is in maintenance"),
-            Some(OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"))),
-        ));
-        obstacles
     }
 
     /// A member that is left behind would fence the others, or reset itself.

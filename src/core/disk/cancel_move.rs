@@ -6,7 +6,7 @@ use super::job::{DiskJob, Relocation};
 use super::new_replica::{has_final_conf, volume_tasks};
 use super::permit::has_given_up;
 use super::rebuild::rebuild_after_cancel;
-use super::relocate::{have_all_switched, permit};
+use super::relocate::permit;
 use super::removal::Removal;
 use super::survey::Survey;
 use super::volume::VolumeName;
@@ -38,11 +38,9 @@ pub(super) fn take_back_move(
             from: to,
             to: Some(from),
         };
-        // Until drbd.conf names the new host, there is nothing to move from it.
-        let can_go_back = have_all_switched(job, survey);
         return Err(Note::new(
             msg!("{} has taken the place of {} already", to, from),
-            can_go_back.then(|| onward.as_fix_if(msg!("the replica is to go back"))),
+            [onward.as_fix_if(msg!("the replica is to go back"))],
         ));
     }
     settle_homes(job, relocation, removal, survey)?;

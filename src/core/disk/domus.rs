@@ -135,19 +135,15 @@ fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), 
     };
     let layout = survey.find(event.from).and_then(|it| it.own_layout(name));
     let standby = layout.and_then(|it| it.sites_with_disks().find(|it| it.host != *event.from));
-    let source = survey.find(event.from).and_then(|it| it.replica(name));
-    let has_source = source.is_some_and(|it| it.is_up_to_date());
     // In the middle of a move, the old home may still name the new one.
-    let together = standby
-        .filter(|site| has_source && site.host != *home.name)
-        .map(|site| {
-            let command = OwnCommand::MoveDisk {
-                name: name.as_str(),
-                from: &site.host,
-                to: Some(home.name),
-            };
-            command.as_fix_if(msg!("{} is to be its standby", home.name))
-        });
+    let together = standby.filter(|site| site.host != *home.name).map(|site| {
+        let command = OwnCommand::MoveDisk {
+            name: name.as_str(),
+            from: &site.host,
+            to: Some(home.name),
+        };
+        command.as_fix_if(msg!("{} is to be its standby", home.name))
+    });
     Err(Note::new(
         msg!("DRBD {} has no disk on {}", name, home.name),
         together,

@@ -82,7 +82,11 @@ fn refusal(why: Note) -> Failure {
     Failure::of_note(Exit::Refused, why)
 }
 
-fn unreachable(why: Note) -> Failure {
+pub(crate) fn unreachable(mut why: Note) -> Failure {
+    if why.advice.is_empty() {
+        why.advice
+            .push(Advice::Do(msg!("Bring back the hosts that are away.")));
+    }
     Failure::of_note(Exit::Unreachable, why)
 }
 

@@ -291,8 +291,7 @@ fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Adv
     let host = survey.find(from)?;
     let to = &job.staying_sites().find(|site| site.has_disks())?.host;
     for domu in &job.domus {
-        let records = host.domu(domu)?.records;
-        if !records.has_domain {
+        if !host.domu(domu)?.records.has_domain {
             continue;
         }
         // That copy never connects again, so nothing can migrate from it.
@@ -300,34 +299,8 @@ fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Adv
             let consent = msg!("what only {} has may be lost", from);
             return Some(OwnCommand::Stop(domu).as_fix_if(consent).on(from));
         }
-        if survey.find(to).is_some_and(|it| it.is_in_maintenance) {
-            return Some(
-                OwnCommand::EndMaintenance
-                    .as_fix_if(msg!("the maintenance is over"))
-                    .on(to),
-            );
-        }
-        for end in [from, to] {
-            let entry = survey
-                .find(end)
-                .and_then(|it| it.domu(domu)?.records.state_entry.as_ref());
-            if entry.is_some_and(|it| it.is_unfinished()) {
-                return Some(OwnCommand::StatusOfFleet.as_see());
-            }
-        }
-        let mut advice =
+        let advice =
             OwnCommand::Migrate { domu, to }.as_fix_if(msg!("{} should run on {}", domu, to));
-        let has_other_home = job.staying_sites().any(|site| {
-            let there = survey.find(&site.host).and_then(|it| it.domu(domu));
-            there.is_some_and(|it| it.is_home())
-        });
-        if records.entry.is_none()
-            && records.state_entry.is_none()
-            && records.takeover.is_none()
-            && !has_other_home
-        {
-            advice = advice.preceded_by(vec![OwnCommand::InitWrite.to_string()]);
-        }
         return Some(advice.on(from));
     }
     None
@@ -369,7 +342,7 @@ pub(super) fn check_has_moved(
     Err(Note::new(what, advice))
 }
 
-pub(super) fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
+fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
     job.staying_sites().all(|site| {
         survey
             .find(&site.host)

@@ -4,6 +4,7 @@
 use super::checks::{check_layout, unfinished};
 use super::edit::FileChange;
 use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
+use super::plan::unreachable;
 use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
 use crate::core::drbd::Role;
@@ -122,8 +123,7 @@ impl Removal {
 pub(crate) fn plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> CommandResult<Removal> {
     for site in &disk.sites {
         if !survey.counts_as_dead(&site.host) {
-            let found = survey.host(&site.host);
-            found.map_err(|why| Failure::of_note(Exit::Unreachable, why))?;
+            survey.host(&site.host).map_err(unreachable)?;
         }
     }
     checked_plan(disk, survey, run).map_err(|why| Failure::of_note(Exit::Refused, why))

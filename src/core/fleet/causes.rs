@@ -58,9 +58,7 @@ impl DomuProblem {
                 ends.sort();
                 (Cause::LostLink(ends), None)
             }
-            Problem::StartedElsewhere if !self.is_in_maintenance && !self.must_wait => {
-                (Cause::AwayFromHome, None)
-            }
+            Problem::StartedElsewhere => (Cause::AwayFromHome, None),
             Problem::PeerNotNotified(absent)
             | Problem::CleanupPending {
                 waits_for: Some(absent),

@@ -58,10 +58,7 @@ impl Fleet {
             }
         }
         for (host, report) in self.cluster_reports() {
-            for note in report
-                .installation
-                .problems(&self.cluster_setup_advice(None))
-            {
+            for note in report.installation.problems(&self.cluster_setup_advice()) {
                 add(host.into(), note);
             }
         }
@@ -76,56 +73,20 @@ impl Fleet {
         problems
     }
 
-    /// The advice to run the set-up again, which is right if `condition` holds.
-    pub(super) fn cluster_setup_advice(&self, condition: Option<Message>) -> Advice {
-        let setup = OwnCommand::SetupCluster;
-        if let Some(host) = self.member_with_only_old_copies() {
-            setup.as_fix_if(condition.unwrap_or_else(|| msg!("{} has no old copies left", host)))
-        } else if self.has_too_few_hosts_for_watchdogs() {
-            Advice::give_up_watchdogs()
-        } else if let Some(condition) = condition {
-            setup.as_fix_if(condition)
-        } else {
-            self.once_all_answer(setup.as_fix())
-        }
-    }
-
-    /// A set-up can neither keep such a host in the cluster, nor retire it.
-    fn member_with_only_old_copies(&self) -> Option<&HostName> {
+    /// The advice to run the set-up again. That drops a member whose disks have all moved away.
+    fn cluster_setup_advice(&self) -> Advice {
+        let setup = self.once_all_answer(OwnCommand::SetupCluster.as_fix());
         let inventories = self.inventories();
-        self.cluster_reports()
-            .into_iter()
-            .map(|(host, _)| host)
-            .find(|host| {
-                let others = inventories.iter().filter(|it| it.host != **host);
-                let mut records = others.clone().flat_map(|it| &it.former_replicas);
-                let mut peers = others.flat_map(|it| &it.peers);
-                records.any(|it| it.has_old_copy && it.host.same_host(host))
-                    && !peers.any(|it| it.same_host(host))
-            })
-    }
-
-    /// Moves have left disks on only two members, so the next set-up drops the others.
-    fn has_too_few_hosts_for_watchdogs(&self) -> bool {
-        let inventories = self.inventories();
-        let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
-        let with_disks = inventories.iter().filter(|it| !it.configured.is_empty());
-        // A silent member may have disks with another silent one.
-        let is_known = |host: &HostName| {
-            let mut former = inventories.iter().flat_map(|it| &it.former_replicas);
-            self.has_answered(host) || former.any(|it| it.host.same_host(host))
+        let is_emptied = |host: &&HostName| {
+            let mut others = inventories.iter().filter(|it| it.host != **host);
+            let mut former = others.clone().flat_map(|it| &it.former_replicas);
+            former.any(|it| it.host.same_host(host)) && !others.any(|it| has_host(&it.peers, host))
         };
-        self.cluster_reports().iter().any(|(_, report)| {
-            let named = report
-                .members
-                .iter()
-                .filter(|host| resources.iter().any(|it| it.has_host(host)));
-            report.has_watchdog
-                && report.members.iter().all(is_known)
-                && report.members.len() > 2
-                && named.count() == 2
-                && with_disks.clone().count() == 2
-        })
+        let reports = self.cluster_reports().into_iter();
+        match reports.flat_map(|(_, it)| &it.members).find(is_emptied) {
+            Some(host) => setup.when(msg!("{} is to leave the cluster", host)),
+            None => setup,
+        }
     }
 
     /// The members whose part could not be seen. One without a vote is named for that.
@@ -157,7 +118,7 @@ impl Fleet {
                 // A set-up was interrupted after it had taken the host out of corosync.conf.
                 let mut reports = self.cluster_reports().into_iter();
                 let is_dropped = reports.any(|(_, it)| !has_host(&it.members, name));
-                let advice = is_dropped.then(|| self.cluster_setup_advice(None));
+                let advice = is_dropped.then(|| self.cluster_setup_advice());
                 problems.push((Subject::Cluster, Note::new(what, advice)));
             }
         }
@@ -213,7 +174,7 @@ impl Fleet {
         {
             let what =
                 msg!("its fencing is disabled or its resource is missing, so nothing fails over");
-            notes.push(Note::new(what, [self.cluster_setup_advice(None)]));
+            notes.push(Note::new(what, [self.cluster_setup_advice()]));
         }
         // Each host counts the votes by its own file, as an interrupted set-up has left it.
         let mut members = reports.iter().flat_map(|(_, it)| &it.members);
@@ -224,7 +185,7 @@ impl Fleet {
         };
         if let Some(host) = members.find(is_disputed) {
             let what = msg!("only some hosts have {} in corosync.conf", host);
-            notes.push(Note::new(what, [self.cluster_setup_advice(None)]));
+            notes.push(Note::new(what, [self.cluster_setup_advice()]));
         }
         let unprotected_hosts = self.members_where(|report| !report.unprotected.is_empty());
         if !unprotected_hosts.is_empty() {
@@ -252,7 +213,7 @@ impl Fleet {
                 .iter()
                 .any(|it| !it.has_no_disk_at_all());
             let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
-            return has_disks.then(|| Note::new(what, [self.cluster_setup_advice(None)]));
+            return has_disks.then(|| Note::new(what, [self.cluster_setup_advice()]));
         };
         if self.cluster_maintenance().is_some() {
             return None;

@@ -1,7 +1,6 @@
 //! Chooses the advice for a domU that needs `recover`, which can do little without the other host.
 
 use super::hosts::AnswerStatus;
-use super::on_host::has_never_run;
 use super::problem::Problem;
 use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::words::advice::Advice;
@@ -57,11 +56,8 @@ impl Domu<'_> {
             return vec![Advice::recover(name)];
         };
         let later = Advice::recover_once_reachable(name, host);
-        let has_domain_in_the_way = on.domains.iter().any(|it| !has_never_run(name, it.domain));
         match self.answer_status(host) {
             AnswerStatus::Answered | AnswerStatus::NotAsked => vec![Advice::recover(name)],
-            // `recover` says what to do with a domain that would stand in the way of a failover.
-            _ if partner.is_some() && has_domain_in_the_way => vec![Advice::recover(name)],
             AnswerStatus::Unanswered if partner.is_some() => {
                 vec![later, on.how_to_fail_over(name, host)]
             }

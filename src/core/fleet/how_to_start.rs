@@ -122,17 +122,12 @@ impl DomuOnHost<'_> {
             None if self.is_kept_off() => WhyDown::MaybeOnPurpose,
             None => WhyDown::Unexpected,
         };
-        let start = how_to_start(DownDomu {
+        how_to_start(DownDomu {
             name,
             why,
             is_in_maintenance: self.is_in_maintenance,
             has_start_verb: self.release.supports(Ability::Lifecycle),
-        });
-        let awaits_cleanup = self.state_entry.is_some_and(|it| it.is_unfinished());
-        if awaits_cleanup && matches!(why, WhyDown::MaybeOnPurpose) {
-            return start.preceded_by(vec![OwnCommand::Recover(name).to_string()]);
-        }
-        start
+        })
     }
 
     /// If a failed disk keeps the domU from starting here: a host on which all its disks may be the

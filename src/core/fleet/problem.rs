@@ -28,8 +28,6 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// How the domU gets started on that host.
     pub(super) how_to_start: Advice,
-    /// The host is in maintenance, and so takes no domU.
-    pub(super) is_in_maintenance: bool,
     /// The command that mends it is refused until another problem is solved.
     pub(super) must_wait: bool,
     /// What stands for `recover`, which may have to wait for another host.

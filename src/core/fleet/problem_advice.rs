@@ -99,9 +99,6 @@ impl DomuProblem {
                 attach,
             } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
-            Problem::StartedElsewhere if self.is_in_maintenance => {
-                vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
-            }
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
             }

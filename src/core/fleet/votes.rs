@@ -108,7 +108,7 @@ impl Fleet {
         let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
         let has_disks = |host: &HostName| resources.iter().any(|it| it.has_host(host));
         if !missing.iter().any(has_disks) && voters.len() > 1 {
-            advice.push(self.cluster_setup_advice(Some(msg!("it is retired"))));
+            advice.push(OwnCommand::SetupCluster.as_fix_if(msg!("it is retired")));
         }
         Some(Note::new(what, advice))
     }

@@ -1,17 +1,14 @@
-//! Which advice has to wait, because its command is refused until other work on the domU has ended.
-//! That work is a problem of its own, with its own advice.
+//! Which `Fix` has to wait, because its command is refused until other work on the domU has ended.
+//! That work is a problem of its own, with its own advice. An `If` never waits: its refusal names
+//! the next step.
 
-use super::problem::{LinkFix, Problem};
-use super::{DiskOnHost, Domu, DomuOnHost, Location};
+use super::problem::Problem;
+use super::{Domu, DomuOnHost, Location};
 use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::ResourceName;
 
 impl Domu<'_> {
     pub(super) fn must_advice_wait(&self, on: &DomuOnHost<'_>, problem: &Problem) -> bool {
         match problem {
-            Problem::StartedElsewhere => {
-                on.exclusive_disks().any(DiskOnHost::has_failed) || self.has_unfinished_work()
-            }
             Problem::MissedStop(_) => {
                 let is_unseen = matches!(
                     self.location,
@@ -23,13 +20,9 @@ impl Domu<'_> {
                     || self.is_migration_unfinished()
                     || (is_unseen && !self.may_only_be_on_dead_hosts())
             }
-            Problem::RunningButKeptOff
-            | Problem::MissedStart { .. }
-            | Problem::DamagedStopMark(..) => self.is_migration_unfinished(),
-            Problem::NotConnected {
-                fix: LinkFix::Rebuild(name, _),
-                ..
-            } => self.has_disk_job(name),
+            Problem::MissedStart { is_running, .. } => {
+                *is_running && self.is_migration_unfinished()
+            }
             Problem::StandAlone => self.is_disconnected_by_move(on),
             _ => false,
         }
@@ -56,14 +49,9 @@ impl Domu<'_> {
     }
 
     fn has_unfinished_work(&self) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        let mut disks = self.disks();
         self.state_entries().any(StateEntry::is_unfinished)
-            || self.disks().any(|disk| self.has_disk_job(disk.name()))
-    }
-
-    fn has_disk_job(&self, name: &ResourceName) -> bool {
-        let holders = self.hosts.iter().filter(|on| on.disk(name).is_some());
-        holders
-            .filter_map(|on| self.fleet?.inventory_of(on.host))
-            .any(|inventory| inventory.has_unfinished_job(name))
+            || disks.any(|disk| hosts.iter().any(|it| it.has_unfinished_job(disk.name())))
     }
 }

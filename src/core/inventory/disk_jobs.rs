@@ -1,5 +1,5 @@
 //! What `status` says of the unfinished jobs of `disk`. A host knows only that it has one. The
-//! others may show that it was cancelled, or that another problem has to be mended first.
+//! others may show that it was cancelled.
 
 use super::problem::replace_kind;
 use super::{HostProblem, Inventory, ProblemKind};
@@ -42,25 +42,6 @@ impl UnfinishedDisk {
             .iter()
             .any(|it| it.cancelled_disk_jobs.contains(&self.id))
     }
-
-    /// Whether the host that it leaves is back, and may have data of its own. That is a problem with
-    /// its own advice: a StandAlone link, or an old copy that a failover has written to.
-    fn is_held_up(&self, hosts: &[&Inventory]) -> bool {
-        let (name, Some(UnfinishedMove { from })) = (&self.resource, &self.work.relocation) else {
-            return false;
-        };
-        let Some(leaving) = hosts.iter().find(|it| it.host.same_host(&from.host)) else {
-            return false;
-        };
-        let is_split = |keeper: &&Inventory| {
-            leaving.resource_config(name).is_some()
-                && keeper
-                    .resource_config(name)
-                    .is_some_and(|it| it.has_host(&from.host))
-                && keeper.replica(name).is_some_and(Replica::is_standalone)
-        };
-        hosts.iter().any(is_split) || leaving.has_written_old_copy(name)
-    }
 }
 
 impl Inventory {
@@ -74,6 +55,14 @@ impl Inventory {
             let there = hosts.iter().find(|it| it.host.same_host(&site.host));
             there.is_some_and(|it| !it.replica(name).is_some_and(Replica::is_up))
         };
+        // While both drbd.confs still connect the two, a StandAlone link may be a split brain.
+        let is_still_a_peer = |old: &HostName| {
+            let there = hosts.iter().find(|it| it.host.same_host(old));
+            there.is_some_and(|it| it.resource_config(name).is_some())
+                && self
+                    .resource_config(name)
+                    .is_some_and(|it| it.has_host(old))
+        };
         let mut records = self.former_replicas.iter();
         self.unfinished_disks
             .iter()
@@ -84,7 +73,7 @@ impl Inventory {
                 };
                 records.any(|it| it.is_old_copy(name, &from.host))
                     && job.sites.iter().any(is_down)
-                    && !job.is_held_up(hosts)
+                    && !is_still_a_peer(&from.host)
             })
     }
 
@@ -92,15 +81,6 @@ impl Inventory {
     pub(crate) fn hosts_of_disk_jobs(&self) -> Vec<HostName> {
         let sites = self.unfinished_disks.iter().flat_map(|job| &job.sites);
         sites.map(|site| site.host.clone()).collect()
-    }
-
-    fn has_written_old_copy(&self, name: &ResourceName) -> bool {
-        let mut records = self.former_replicas.iter();
-        records.any(|it| it.is_old_copy(name, &self.host))
-            && self
-                .problems
-                .iter()
-                .any(|it| it.is_written_old_copy_of(name))
     }
 
     /// One for each command, and one for each cancelled job. `hosts` are all that have answered.
@@ -124,15 +104,15 @@ impl Inventory {
             }
         }
         for command in unique(jobs.iter().map(|job| &job.command)) {
-            let mut its_jobs = jobs.iter().filter(|job| job.command == *command);
-            let disks = join(its_jobs.clone().map(|job| &job.resource), ", ");
+            let its_jobs = jobs.iter().filter(|job| job.command == *command);
+            let disks = join(its_jobs.map(|job| &job.resource), ", ");
             let what = msg!("the work on these disks is not finished: {}", disks);
-            let mut all_jobs = hosts.iter().flat_map(|it| &it.unfinished_disks);
-            let needs_cancel = all_jobs.any(|it| it.command == *command && it.is_cancelled(hosts));
-            let can_go_on = !needs_cancel && !its_jobs.any(|job| job.is_held_up(hosts));
             let advice = Advice::If(msg!("it was interrupted"), command.clone());
-            let advice = can_go_on.then_some(advice);
-            problems.push(HostProblem::of_kind(ProblemKind::DiskJob, what, advice));
+            problems.push(HostProblem::of_kind(
+                ProblemKind::DiskJob,
+                what,
+                Some(advice),
+            ));
         }
         problems
     }

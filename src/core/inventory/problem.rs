@@ -16,9 +16,6 @@ pub struct HostProblem {
     /// Releases before 0.8.0 send none, so read it with [`HostProblem::kind`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<ProblemKind>,
-    /// The resource of a [`ProblemKind::WrittenOldCopy`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub old_copy: Option<ResourceName>,
     /// The problem is left out if a domU on this resource is reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<ResourceName>,
@@ -45,8 +42,6 @@ pub enum ProblemKind {
     DiskJob,
     /// Another host still has a replica that `disk move` has replaced.
     OldCopyElsewhere,
-    /// This host has such a replica, and a failover has written to it.
-    WrittenOldCopy,
     /// Also a kind of a later release.
     #[serde(other)]
     Other,
@@ -57,7 +52,6 @@ impl HostProblem {
     pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
         HostProblem {
             kind: Some(ProblemKind::Other),
-            old_copy: None,
             resource: None,
             what,
             fix: advice.as_ref().and_then(Advice::command).map(String::from),
@@ -105,11 +99,7 @@ impl HostProblem {
             "{}; a failover has written to it, and the others lack those writes",
             note.what
         );
-        let cleanup = Some(record.cleanup_with_loss());
-        HostProblem {
-            old_copy: Some(record.resource.clone()),
-            ..HostProblem::of_kind(ProblemKind::WrittenOldCopy, what, cleanup)
-        }
+        HostProblem::new(what, Some(record.cleanup_with_loss()))
     }
 
     pub(crate) fn kind(&self) -> ProblemKind {
@@ -128,8 +118,6 @@ impl HostProblem {
             ProblemKind::DiskJob
         } else if is_move && condition.ends_with(" is up") {
             ProblemKind::OldCopyElsewhere
-        } else if is_move && fix.ends_with(" --accept-old-data") {
-            ProblemKind::WrittenOldCopy
         } else {
             ProblemKind::Other
         }
@@ -137,12 +125,6 @@ impl HostProblem {
 
     pub(crate) fn is_fixed_by_init(&self) -> bool {
         self.kind() == ProblemKind::LostFiles
-    }
-
-    /// An older release does not say which of its old copies it means, so it may be any.
-    pub(super) fn is_written_old_copy_of(&self, name: &ResourceName) -> bool {
-        self.kind() == ProblemKind::WrittenOldCopy
-            && self.old_copy.as_ref().is_none_or(|it| it == name)
     }
 
     /// The advice, as it is typed on the host that has the problem.
@@ -201,13 +183,11 @@ mod tests {
             (
                 with_loss,
                 Some("what only a has may be lost"),
-                ProblemKind::WrittenOldCopy,
+                ProblemKind::Other,
             ),
         ] {
             let problem = read(json!({"what": "", "fix": fix, "condition": condition}));
             assert_eq!(problem.kind(), expected);
-            let is_written = problem.is_written_old_copy_of(&"web".parse().unwrap());
-            assert_eq!(is_written, expected == ProblemKind::WrittenOldCopy);
         }
     }
 }

@@ -94,15 +94,6 @@ impl Advice {
         Advice::If(msg!("its memory need not be examined"), command)
     }
 
-    /// For a cluster that has shrunk to a pair without a qdevice.
-    pub(crate) fn give_up_watchdogs() -> Advice {
-        let command = format!("{} --no-qdevice", OwnCommand::SetupCluster);
-        Advice::If(
-            msg!("the two hosts with disks are to go on alone, without watchdogs"),
-            command,
-        )
-    }
-
     pub(crate) fn replace_disk(name: &ResourceName) -> Advice {
         let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
         Advice::If(msg!("the disk has been replaced"), command)

@@ -214,14 +214,13 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
     };
     let mut others = domu.on_other_answering_hosts().iter();
     let there = others.find(|there| there.can_start() && has_all_disks(there))?;
-    let host = there.host;
-    let text = msg!("{} cannot start here, but {} has its disks.", name, host);
-    let advice = if domu.lacks_living_peer(there) {
-        OwnCommand::StatusOfFleet.as_see()
-    } else {
-        OwnCommand::failover(name).as_fix().on(host)
-    };
-    Some(Failure::new(Exit::Usage, text).with_advice(advice))
+    let text = msg!(
+        "{} cannot start here, but {} has its disks.",
+        name,
+        there.host
+    );
+    let advice = OwnCommand::failover(name).as_fix_if(msg!("it should run"));
+    Some(Failure::new(Exit::Usage, text).with_advice(advice.on(there.host)))
 }
 
 /// Prepares the wait in the queue of a `failover ALL`. That can be long, so the place in the queue

@@ -36,7 +36,7 @@ pub(super) fn no_route_failure(
     let entry = host_state.status_file.state_entry(domu);
     if let Some(entry) = entry.filter(|entry| entry.state == MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
-        let advice = fleet::advice_to_send_home(context, domu, home);
+        let advice = OwnCommand::Migrate { domu, to: home }.as_fix_if(msg!("it should go home"));
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).with_advice(advice);
     }
     // The domU is migrating, perhaps to its home. It must not get the advice below to add a table

@@ -10,13 +10,11 @@
 
 use super::{StartInquiry, log_error};
 use crate::core::autostart::boot_state::BootState;
-use crate::core::drbd::links::links;
 use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::placement::DesiredState;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
-use crate::core::words::advice::Advice;
 use crate::core::words::names::{DomuName, HostName, unique};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
@@ -54,41 +52,11 @@ impl StartInquiry {
         if !must_ask {
             return decision;
         }
-        let mut decision = self.ask_and_decide_again(system, host_state, wanted, boot_state);
-        if let Decision::LeftAlone(reason) = &mut decision
-            && reason.is_stopped_on_purpose
-        {
-            let domu = &wanted.planned.domu;
-            record_end(system, host_state, domu);
-            if let Some(host) = self.connected_host_without_answer(host_state, wanted.planned) {
-                for advice in &mut reason.evidence.advice {
-                    *advice = Advice::start_if_up(&host, domu);
-                }
-            }
+        let decision = self.ask_and_decide_again(system, host_state, wanted, boot_state);
+        if matches!(&decision, Decision::LeftAlone(reason) if reason.is_stopped_on_purpose) {
+            record_end(system, host_state, &wanted.planned.domu);
         }
         decision
-    }
-
-    /// It may have just died: DRBD was read before the wait for its answer.
-    fn connected_host_without_answer(
-        &self,
-        host_state: &HostState,
-        planned: &PlannedStart,
-    ) -> Option<HostName> {
-        let drbd = &host_state.drbd;
-        let replicas = own_resources_of(&planned.disks)
-            .into_iter()
-            .filter_map(|name| drbd.kernel_replica(name));
-        let all = replicas.flat_map(|it| links(it, drbd.configured_resource(&it.resource)));
-        let mut hosts = all
-            .filter(|it| it.is_connected() && !it.is_diskless)
-            .flat_map(|it| it.hosts);
-        hosts.find(|host| {
-            !matches!(
-                self.peers.state(host),
-                PeerState::Answered | PeerState::NotAsked
-            )
-        })
     }
 
     /// A peer may be absent from DRBD because it has replaced the replica here. Returns whether one

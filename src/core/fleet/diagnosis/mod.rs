@@ -229,7 +229,6 @@ impl<'a> Domu<'a> {
                 Some(host) => Advice::failover_despite_namesake(host, &self.name),
                 None => on.how_to_start(&self.name),
             },
-            is_in_maintenance: on.is_in_maintenance,
             must_wait: self.must_advice_wait(on, &problem),
             problem,
         }

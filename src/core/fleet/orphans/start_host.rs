@@ -21,7 +21,7 @@ pub struct Orphan {
     /// host may have gone on without it.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub maybe_old_disk_state: Option<Disk>,
-    /// A failover on `start_on` is refused until a move has ended, or a living host is connected.
+    /// A failover on `start_on` is refused until a move has ended.
     #[serde(skip)]
     pub is_held_up: bool,
 }
@@ -76,8 +76,7 @@ impl Domu<'_> {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
             maybe_old_disk_state: best.and_then(first_state_if_maybe_old),
-            is_held_up: best
-                .is_some_and(|it| self.is_half_moved_from(it) || self.lacks_living_peer(it)),
+            is_held_up: best.is_some_and(|it| self.is_half_moved_from(it)),
         }
     }
 
@@ -109,14 +108,6 @@ impl Domu<'_> {
         let listed = records.flat_map(|record| &record.resources);
         let mut names = self.disks().map(DiskOnHost::name).chain(listed);
         names.any(|name| own.lacks_moved_disk(name))
-    }
-
-    pub(crate) fn lacks_living_peer(&self, on_host: &DomuOnHost<'_>) -> bool {
-        let lost = on_host
-            .exclusive_disk_links()
-            .filter(|it| !it.is_connected() && !it.is_diskless);
-        lost.filter_map(|link| link.host())
-            .any(|host| self.on(host).is_some())
     }
 
     /// Why the gate on a host would refuse to start the domU in a `failover ALL`.
