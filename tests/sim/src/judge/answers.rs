@@ -12,6 +12,7 @@ use xen_drbd::core::drbd::{Connection, Role};
 pub(super) struct Question<'a> {
     fleet: &'a Fleet,
     condition: &'a str,
+    problem: &'a str,
     /// The host on which the command would be typed.
     here: &'a str,
     command: &'a str,
@@ -43,6 +44,7 @@ impl<'a> Question<'a> {
         Question {
             fleet,
             condition,
+            problem: &advice.problem,
             here,
             command,
             hosts,
@@ -144,13 +146,10 @@ pub(super) fn is_fleet_whole(asked: &Question<'_>) -> Answer {
     either(truth::is_whole(asked.fleet), Answer::Yes, Answer::Later)
 }
 
-/// All its hosts are there, and no replicas differ.
+/// A job that has just stopped at an obstacle cannot go on yet.
 pub(super) fn can_disk_job_go_on(asked: &Question<'_>) -> Answer {
-    let mut replicas = asked.resources.iter().flat_map(|it| it.on.values());
-    let has_differences = replicas.any(|replica| {
-        replica.corrupt > 0 || replica.peers.values().any(|link| link.differing > 0)
-    });
-    either(has_differences, Answer::Later, is_fleet_whole(asked))
+    let has_just_stopped = asked.problem.contains("is not finished.");
+    either(has_just_stopped, Answer::Later, is_fleet_whole(asked))
 }
 
 pub(super) fn is_nothing_at_work(asked: &Question<'_>) -> Answer {
