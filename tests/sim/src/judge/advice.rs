@@ -3,7 +3,7 @@
 
 use super::conditions::{self, Answer};
 use super::refusals::{self, Standing};
-use super::{Breach, Recording, Rule, is_refused, truth};
+use super::{Breach, Recording, Rule, copies, is_refused, truth};
 use crate::{Fleet, Lab, Ran};
 
 /// The programs in advice that the simulated hosts have.
@@ -199,10 +199,18 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
 
 /// `story` has the command that gave the first advice, and each setback since.
 fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> Result<(), Breach> {
+    let missing = hosts.lab.with(|fleet| truth::missing_guests(fleet)).len();
     let Some(setback) = follow(hosts, advice) else {
         return Ok(());
     };
     let ran = &setback.ran;
+    if ran.code == PARTLY_DONE
+        && hosts
+            .lab
+            .with(|fleet| has_started_all_it_can(fleet, missing))
+    {
+        return Ok(());
+    }
     let is_repeated = story[1..].iter().any(|it| is_same_result(it, ran));
     story.push(ran.clone());
     let breach = |hosts: &Recording, story: &[Ran], rule, why: &str| {
@@ -241,6 +249,18 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
         return try_advice(hosts, advice, story);
     }
     Ok(())
+}
+
+/// Some of the guests that were missing work again, and no living host has the disks of the others.
+fn has_started_all_it_can(fleet: &Fleet, missing_before: usize) -> bool {
+    let is_out_of_reach = |guest: &String| {
+        truth::resources_of(fleet, guest).iter().any(|resource| {
+            let mut replicas = resource.on.iter();
+            !replicas.any(|(host, it)| truth::is_on(fleet, host) && copies::is_whole(it))
+        })
+    };
+    let missing = truth::missing_guests(fleet);
+    (1..missing_before).contains(&missing.len()) && missing.iter().all(is_out_of_reach)
 }
 
 /// It repeats the command with other words or on another host, or is a failover.
