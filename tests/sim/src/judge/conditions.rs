@@ -87,6 +87,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST has the data to keep", is_keeper),
     ("HOST has the disk to keep", is_keeper),
     ("HOST has the best data that is left", has_best_data_left),
+    ("HOST has its newest data", is_keeper),
     ("its data is not newer", has_last_write),
     ("the failed disk has no newer data", has_last_write),
     ("the resync is over", is_resync_over),
@@ -153,6 +154,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("it ends after all", later),
     ("it refuses", later),
     ("it is running", later),
+    ("it is shut down", later),
     ("it is upgraded", later),
     ("nothing uses it", later),
     ("a start was interrupted", later),
@@ -200,6 +202,12 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST was installed anew", only_a_person),
     ("the other hosts were set up with ALL", only_a_person),
     ("the peers accept only that one", only_a_person),
+    ("no disk was moved away from this host", only_a_person),
+    (
+        "no missing host was using a disk of this one",
+        only_a_person,
+    ),
+    ("no host has missed a disk cancel", only_a_person),
     ("that is lost", only_a_person),
     // Only a person: what is meant, or planned.
     ("NAME is gone", only_a_person),
