@@ -16,6 +16,8 @@ const FENCER_CRASH: &str = "/run/pacemaker-fenced.crashed";
 const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 pub(super) const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
 pub(super) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
+/// What matters of the file that the package brings.
+const DEBIAN_CONF: &str = "node {\nring0_addr: 127.0.0.1\n}\n";
 
 /// `lost` is not fenced yet, `unfenceable` has a fence that failed, `left` has stopped Pacemaker,
 /// and `rejoined` is online with a fence still in the history. `unseen` has not been up since the
@@ -35,22 +37,40 @@ const NODE_STATES: [&str; 9] = [
 
 /// Installs the packages on all hosts, and a power table with their BMCs.
 pub fn install(lab: &Lab) {
-    super::fence_agents::write_power_tables(lab);
     for host in hosts(lab) {
-        for program in [
-            "corosync",
-            "pacemakerd",
-            "crm_mon",
-            "sbd",
-            "corosync-qdevice",
-        ] {
-            lab.put(&host, &format!("/usr/sbin/{program}"), "");
-        }
-        lab.put(&host, COROSYNC_CONF, "node {\nring0_addr: 127.0.0.1\n}\n");
-        lab.put(&host, "/etc/modules-load.d/modules.conf", "");
-        lab.put(&host, "/etc/default/sbd", "SBD_WATCHDOG_TIMEOUT=5\n");
-        lab.put(&host, STATES, "");
+        install_packages(lab, &host);
     }
+    super::fence_agents::write_power_tables(lab);
+}
+
+/// The same on a new machine, which takes the place of a node. It joins only when it is set up.
+pub fn install_on(lab: &Lab, host: &str) {
+    let all = states(lab);
+    install_packages(lab, host);
+    save_states(lab, &all);
+    super::fence_agents::write_power_tables(lab);
+}
+
+fn install_packages(lab: &Lab, host: &str) {
+    for program in [
+        "corosync",
+        "pacemakerd",
+        "crm_mon",
+        "sbd",
+        "corosync-qdevice",
+    ] {
+        lab.put(host, &format!("/usr/sbin/{program}"), "");
+    }
+    lab.put(host, COROSYNC_CONF, DEBIAN_CONF);
+    lab.put(host, "/etc/modules-load.d/modules.conf", "");
+    lab.put(host, "/etc/default/sbd", "SBD_WATCHDOG_TIMEOUT=5\n");
+    lab.put(host, STATES, "");
+}
+
+/// Whether its Corosync knows of other hosts.
+pub fn is_set_up(lab: &Lab, host: &str) -> bool {
+    lab.file(host, COROSYNC_CONF)
+        .is_some_and(|text| text != DEBIAN_CONF)
 }
 
 pub fn check_state(state: &str) -> Result<(), String> {

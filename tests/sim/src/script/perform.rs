@@ -20,7 +20,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         ["answer", answer] => lab.answer(answer == "y"),
         [
             "table" | "file" | "swap" | "clock" | "corrupt" | "split-brain" | "unadjusted"
-            | "sectors",
+            | "sectors" | "disk-speed",
             ..,
         ] => {
             fleet::apply(lab, &words, line)?;
@@ -29,6 +29,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
         ["rename", old, new] => crate::rename::rename_host(lab, old, new)?,
         ["pacemaker"] => pacemaker::install(lab),
+        ["pacemaker", host] => pacemaker::install_on(lab, host),
         ["pass", time] => lab.pass(millis(time)?),
         ["wait", time] => lab.wait(millis(time)?),
         _ => match trigger(line)? {
