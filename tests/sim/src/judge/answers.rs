@@ -271,13 +271,16 @@ pub(super) fn is_resync_over(asked: &Question<'_>) -> Answer {
     either(is_true, Answer::Yes, Answer::Later)
 }
 
-/// It lacks no write, and no guest works on another copy.
+/// It lacks no write, and no guest works on a copy that is to be overwritten.
 pub(super) fn is_sound(asked: &Question<'_>) -> Answer {
     let host = asked.host();
+    // With three replicas, the command names the one that it overwrites.
+    let peer = asked.command.split_once(':').map(|(_, peer)| peer);
     let is_best = |resource: &&Resource| {
         let mut others = resource.on.iter().filter(|(other, _)| *other != host);
         others.all(|(other, replica)| {
-            replica.role != Role::Primary
+            let is_spared = peer.is_some_and(|it| it != *other);
+            (is_spared || replica.role != Role::Primary)
                 && !truth::lacks_writes(asked.fleet, &resource.name, host, other)
         })
     };
