@@ -1,9 +1,9 @@
 //! What takes an admin more than one command, as the manual describes it, and what guests do.
 
 use super::commands::type_and_judge;
-use super::services;
-use super::world::{Ended, Host, World};
+use super::world::World;
 use sim::Fleet;
+use sim::driver::{Driver, Ended, Host, services};
 use sim::judge::truth;
 
 pub fn any(world: &mut World) -> Result<(), Ended> {
@@ -114,15 +114,7 @@ fn reboot(world: &mut World) -> Result<(), Ended> {
     world.count("a reboot");
     let host = world.dice.pick(&world.living());
     world.run(host, "xen-migrate migrate ALL --shutdown")?;
-    if world.watching.contains(host) {
-        world.run(host, "systemctl stop pacemaker")?;
-        services::react(world)?;
-    }
-    for (guest, _) in world.hosts.lab.domains(host) {
-        world.run(host, &format!("xl shutdown -w {guest}"))?;
-    }
-    world.run(host, "drbdadm down all")?;
-    world.play(format!("power off {host}"))?;
+    services::shut_down(world, host)?;
     services::half_a_minute(world)?;
     world.play(format!("boot {host}"))?;
     services::half_a_minute(world)?;

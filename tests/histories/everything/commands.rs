@@ -1,10 +1,11 @@
 //! The commands that an operator types, on any host and whether or not they make sense now.
 
-use super::world::{Ended, Host, World};
-use super::{rules, services};
+use super::rules;
+use super::world::World;
 use clap::{Command, CommandFactory};
 use libtest_mimic::Failed;
 use sim::Fleet;
+use sim::driver::{Driver, Ended, Host, services};
 use sim::judge::{Recording, truth};
 use std::collections::BTreeSet;
 use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;

@@ -1,7 +1,7 @@
 //! Deaths, returns, cut links, failed and full disks, and their repair.
 
-use super::services;
-use super::world::{Ended, Host, World};
+use super::world::World;
+use sim::driver::{Driver, Ended, Host, services};
 use sim::judge::truth;
 
 pub fn any(world: &mut World) -> Result<(), Ended> {

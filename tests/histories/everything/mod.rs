@@ -5,14 +5,14 @@ mod chores;
 mod commands;
 mod faults;
 mod rules;
-mod services;
 mod site;
 mod world;
 
 pub use commands::every_verb_is_drawn;
 
 use crate::FailedHistory;
-use world::{Ended, World};
+use sim::driver::{Driver, Ended, services};
+use world::World;
 
 const EPISODES: usize = 6;
 
@@ -62,7 +62,7 @@ pub fn play(seed: u64) -> Vec<FailedHistory> {
 }
 
 fn episodes(world: &mut World) -> Result<(), Ended> {
-    services::set_up(world)?;
+    set_up(world)?;
     for _ in 0..EPISODES {
         let episode = world.dice.pick(&KINDS_OF_EPISODE);
         for step in episode {
@@ -75,6 +75,18 @@ fn episodes(world: &mut World) -> Result<(), Ended> {
     }
     faults::repair_all(world)?;
     rules::advice_leads_to_ok(world)
+}
+
+fn set_up(world: &mut World) -> Result<(), Ended> {
+    if world.site.has_switches {
+        world.play("pacemaker")?;
+    }
+    let host = world.dice.pick(&world.site.hosts);
+    let ran = world.run(host, &world.site.setup_command())?;
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    services::start_and_stop_resources(world)?;
+    world.play("pass 1s")?;
+    services::timers(world)
 }
 
 fn pause(world: &mut World) -> Result<(), Ended> {

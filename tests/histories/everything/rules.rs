@@ -1,13 +1,11 @@
 //! When the judge is asked, and the rules that need a history to go on.
 
 use super::chores::config_path;
-use super::services;
-use super::world::{Ended, Host, World};
+use super::world::World;
 use crate::failure::Rule;
 use sim::Ran;
-use sim::judge::advice::{self, Advice};
-use sim::judge::conditions::Answer;
-use sim::judge::{alarms, copies, truth};
+use sim::driver::{Driver, Ended, Host, operator, services};
+use sim::judge::{advice, alarms, copies, truth};
 
 const STATUS: &str = "xen-migrate status --fleet --exit-code";
 
@@ -15,9 +13,6 @@ const TABLE: &str = "/etc/xen/migrate-tab.txt";
 
 /// How often the operator looks at `status --fleet` before giving up.
 const ROUNDS: usize = 6;
-
-/// How many pieces of advice the operator follows before looking again.
-const MOST_ADVICE: usize = 8;
 
 /// How many halves of a minute a cluster has for a failover: the fence, and one retry.
 const FAILOVER_TIME: usize = 4;
@@ -134,7 +129,7 @@ fn follow_status(world: &mut World) -> Result<Ran, Ended> {
 /// Types `status --fleet`, and the first advice that applies to each problem.
 fn follow_status_on(world: &mut World, host: Host) -> Result<Ran, Ended> {
     let status = world.run(host, STATUS)?;
-    follow(world, &status, &mut Vec::new())?;
+    operator::follow(world, &status)?;
     delete_second_entries(world, &status)?;
     move_configs_to_their_disks(world, &status)?;
     Ok(status)
@@ -178,39 +173,6 @@ fn move_configs_to_their_disks(world: &mut World, status: &Ran) -> Result<(), En
             world.play(format!("file {home} {path}: {}", text.replace('\n', "\\n")))?;
             world.play(format!("hide {former} {path}"))?;
             world.run(home, &format!("xen-migrate start {guest}"))?;
-        }
-    }
-    Ok(())
-}
-
-/// Also follows the advice of advised commands. `followed` keeps that from going in a circle.
-fn follow(world: &mut World, ran: &Ran, followed: &mut Vec<Advice>) -> Result<(), Ended> {
-    world.note(copies::judge(&world.hosts.lab, ran));
-    for advice in advice::printed_by(ran) {
-        let answer = world.truth(|fleet| advice.answer(fleet));
-        let is_done = |earlier: &Advice| {
-            let is_alternative = earlier.problem == advice.problem && earlier.condition.is_some();
-            is_alternative || earlier.commands == advice.commands
-        };
-        if !matches!(answer, Answer::Yes | Answer::Gladly)
-            || followed.iter().any(is_done)
-            || followed.len() == MOST_ADVICE
-        {
-            continue;
-        }
-        followed.push(advice.clone());
-        if advice.commands[0].1.starts_with("lvremove") {
-            world.count("`lvremove` is followed");
-        }
-        for (host, command) in &advice.commands {
-            let mut ran = world.run(host, command)?;
-            while let Some(longer) = world.truth(|fleet| advice::with_more_proof(fleet, &ran)) {
-                ran = world.run(host, &longer)?;
-            }
-            services::react(world)?;
-            if !command.contains(" status") {
-                follow(world, &ran, followed)?;
-            }
         }
     }
     Ok(())

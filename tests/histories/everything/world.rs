@@ -6,15 +6,11 @@ use crate::FailedHistory;
 use crate::dice::Dice;
 use crate::failure::{Failure, Rule};
 use crate::situations::Situations;
+use sim::driver::services::Services;
+use sim::driver::{Driver, Ended, Host};
 use sim::io_errors::IoErrors;
 use sim::judge::{Breach, Recording, harm, truth};
-use sim::{Fleet, Ran, script};
-use std::collections::{BTreeMap, BTreeSet};
-
-pub type Host = &'static str;
-
-/// Harm was done, after which nothing can be judged.
-pub struct Ended;
+use sim::{Fleet, Lab, Ran, script};
 
 pub struct World {
     pub site: Site,
@@ -22,10 +18,7 @@ pub struct World {
     pub dice: Dice,
     pub situations: Situations,
     pub failures: Vec<FailedHistory>,
-    /// For each host, the boot whose services have been started.
-    pub boots: BTreeMap<Host, u32>,
-    /// The hosts on which Pacemaker has started our resource.
-    pub watching: BTreeSet<Host>,
+    pub services: Services,
     /// What `disarm` takes.
     pub armed: Vec<String>,
     /// How often a host has died on a copy.
@@ -38,15 +31,15 @@ impl World {
         let mut dice = Dice::new(seed);
         let site = Site::any(&mut dice);
         let lab = script::set_up(&site.lines.join("\n")).expect("a valid fleet");
+        let has_watchdogs = matches!(site.cluster, Some(Cluster::Watchdog | Cluster::Qdevice));
         World {
-            boots: site.hosts.iter().map(|host| (*host, 1)).collect(),
+            services: Services::new(&site.hosts, has_watchdogs),
             errors: IoErrors::on(&lab),
             hosts: Recording { lab, lines: vec![] },
             site,
             dice,
             situations: Situations::default(),
             failures: Vec::new(),
-            watching: BTreeSet::new(),
             armed: Vec::new(),
             trial_deaths: 0,
         }
@@ -62,8 +55,7 @@ impl World {
             dice: Dice::new(self.dice.below(1 << 30) as u64),
             situations: Situations::default(),
             failures: Vec::new(),
-            boots: self.boots.clone(),
-            watching: self.watching.clone(),
+            services: self.services.clone(),
             armed: self.armed.clone(),
             trial_deaths: self.trial_deaths,
         }
@@ -117,24 +109,6 @@ impl World {
         self.situations.add(format!("everything: {situation}"));
     }
 
-    /// Plays a line of a scenario that is not a command.
-    pub fn play(&mut self, line: impl Into<String>) -> Result<(), Ended> {
-        self.errors.begin();
-        self.hosts.play(line);
-        self.judge_harm(&[])
-    }
-
-    pub fn run(&mut self, host: &str, command: &str) -> Result<Ran, Ended> {
-        self.errors.begin();
-        let ran = self.hosts.run_and_agree(host, command);
-        self.judge_harm(std::slice::from_ref(&ran))?;
-        // The operator heeds this warning, which stands for a stated limit.
-        if ran.err.contains("Keep it off until the link works") {
-            faults::mend_links_of_dead(self)?;
-        }
-        Ok(ran)
-    }
-
     pub fn judge_harm(&mut self, evidence: &[Ran]) -> Result<(), Ended> {
         match self.hosts.lab.with(harm::judge) {
             Ok(kinds) => {
@@ -151,13 +125,6 @@ impl World {
                 self.note(Err(Breach { evidence, ..breach }));
                 Err(Ended)
             }
-        }
-    }
-
-    /// Keeps a breach, so that the history can go on and one fault does not hide another.
-    pub fn note(&mut self, verdict: Result<(), Breach>) {
-        if let Err(breach) = verdict {
-            self.keep(breach.into());
         }
     }
 
@@ -184,5 +151,53 @@ impl World {
         if known.all(|earlier| earlier.failure.kind() != failed.failure.kind()) {
             self.failures.push(failed);
         }
+    }
+}
+
+impl Driver for World {
+    fn lab(&self) -> &Lab {
+        &self.hosts.lab
+    }
+
+    fn services(&self) -> &Services {
+        &self.services
+    }
+
+    fn services_mut(&mut self) -> &mut Services {
+        &mut self.services
+    }
+
+    fn play(&mut self, line: impl Into<String>) -> Result<(), Ended> {
+        self.errors.begin();
+        self.hosts.play(line);
+        self.judge_harm(&[])
+    }
+
+    fn run(&mut self, host: &str, command: &str) -> Result<Ran, Ended> {
+        self.errors.begin();
+        let ran = self.hosts.run_and_agree(host, command);
+        self.judge_harm(std::slice::from_ref(&ran))?;
+        if command.starts_with("lvremove") {
+            self.count("`lvremove` is followed");
+        }
+        // The operator heeds this warning, which stands for a stated limit.
+        if ran.err.contains("Keep it off until the link works") {
+            faults::mend_links_of_dead(self)?;
+        }
+        Ok(ran)
+    }
+
+    fn note(&mut self, verdict: Result<(), Breach>) {
+        if let Err(breach) = verdict {
+            self.keep(breach.into());
+        }
+    }
+
+    fn pick(&mut self, hosts: &[Host]) -> Host {
+        self.dice.pick(hosts)
+    }
+
+    fn shuffle(&mut self, hosts: &mut [Host]) {
+        self.dice.shuffle(hosts);
     }
 }

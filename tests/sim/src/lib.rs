@@ -25,6 +25,7 @@
 
 mod crash;
 pub mod daemons;
+pub mod driver;
 pub mod faults;
 pub mod hotplug;
 mod idle;

@@ -60,7 +60,7 @@ fn newest_write_elsewhere(fleet: &Fleet, resource: &Resource, host: &str) -> Opt
     others.map(|(_, replica)| last_write(replica)).max()
 }
 
-pub(super) fn is_whole(replica: &Replica) -> bool {
+pub fn is_whole(replica: &Replica) -> bool {
     let is_partial = |disk: &Disk| matches!(disk, Disk::Inconsistent | Disk::Diskless);
     !replica.blank && !replica.broken && !replica.disks.iter().any(is_partial)
 }
