@@ -5,6 +5,7 @@ pub(crate) mod create;
 pub(crate) mod dead_hosts;
 pub(crate) mod inquiry;
 pub(crate) mod lock;
+pub(crate) mod memory;
 mod other_survivors;
 pub(crate) mod procedure;
 pub(crate) mod promotion;

@@ -30,6 +30,7 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
 use crate::start::claim::Claim;
 use crate::start::inquiry::StartInquiry;
+use crate::start::memory;
 use crate::start::procedure::{StartResult, Starter};
 use crate::system::System;
 use crate::system::{SleepEnd, To};
@@ -62,7 +63,8 @@ pub(crate) fn start_with_answered_hosts(
 ) -> CommandResult<i32> {
     let system = context.system;
     // This waits for other starts on this host. Later ones are shown the text while they wait.
-    let mut starter = Starter::begin(context, "xen-drbd-auto start")?;
+    let purpose = "xen-drbd-auto start";
+    let mut starter = Starter::begin(context, purpose)?;
     let host_state = inspect::host_state(system, context.toolstack)
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
@@ -73,6 +75,14 @@ pub(crate) fn start_with_answered_hosts(
             host_state.why_disks_are_foreign(system, domu, &planned.path, &planned.disks)
     {
         return Err(not_started(domu, Exit::Usage, why));
+    }
+    if !host_state.has_domain(domu)
+        && memory::must_wait(system, host_state.toolstack, &host_state.domains, planned)
+    {
+        // Other domUs may fit meanwhile. The claim inspects this host again.
+        drop(starter);
+        memory::wait(system, host_state.toolstack, || system.is_stop_requested());
+        starter = Starter::begin(context, purpose)?;
     }
 
     let inquiry = &mut StartInquiry::new(system, &host_state).with_answered_hosts(answered_hosts);

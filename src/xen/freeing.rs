@@ -21,22 +21,24 @@ pub(crate) fn freeing_time(memory_mib: u64) -> Duration {
 ///
 /// A domain can linger until the next boot, so this gives up after a time that grows with the
 /// memory. It also gives up if the domains cannot be listed. Neither is an error: the guest has
-/// ended, and a start that lacks the memory fails by itself.
+/// ended, and a start that lacks the memory fails by itself. Returns the domains that have outlasted
+/// the time.
 pub(crate) fn wait_until_freed(
     system: &dyn System,
     toolstack: Toolstack,
     should_wait_for: impl Fn(&Domain) -> bool,
-) {
+) -> Vec<Domain> {
     let mut until = None;
     while let Ok(mut domains) = super::domains(system, toolstack) {
         domains.retain(|domain| domain.is_being_freed() && should_wait_for(domain));
         let memory_mib = domains.iter().map(|domain| domain.memory).sum();
         let limit = SMALL_DESTROY_LIMIT + freeing_time(memory_mib);
         if domains.is_empty() || system.clock() >= *until.get_or_insert(system.clock() + limit) {
-            return;
+            return domains;
         }
         // The daemon may be the one that waits.
         system.notify_service_manager("WATCHDOG=1");
         system.sleep_uninterrupted(Duration::from_secs(1));
     }
+    Vec::new()
 }

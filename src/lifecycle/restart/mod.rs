@@ -31,10 +31,12 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
 use crate::start::inquiry::StartInquiry;
+use crate::start::memory;
 use crate::start::procedure::Starter;
 use crate::start::single;
 use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
+use crate::xen;
 use crate::{fleet, migration, msg, standby};
 use kept_disks::KeptDisks;
 
@@ -287,10 +289,18 @@ fn start_again(
     fleet: &Fleet,
     wanted: WantedStart<'_>,
 ) -> Result<(), Message> {
+    let (system, toolstack) = (context.system, locked.here.toolstack);
+    let domains = xen::domains(system, toolstack).unwrap_or_default();
+    if memory::must_wait(system, toolstack, &domains, wanted.planned) {
+        memory::wait(system, toolstack, || false);
+    }
     let mut starter =
         Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
-    let inquiry = &mut StartInquiry::new(context.system, &locked.host_state)
-        .keeping_answers_of_bystanders(&locked.host_state, wanted.planned, fleet);
+    let inquiry = &mut StartInquiry::new(system, &locked.host_state).keeping_answers_of_bystanders(
+        &locked.host_state,
+        wanted.planned,
+        fleet,
+    );
     let check = starter.check(&locked.host_state, wanted, inquiry)?;
     let claim = starter.claim(check);
     let result = starter.finish(wanted, claim);

@@ -5,12 +5,12 @@ use super::{Claim, StepResult};
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::start::claim::ClaimStep;
 use crate::core::words::message::Message;
-use crate::core::words::xen::Domain;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::maintenance;
+use crate::msg;
 use crate::start::create::{CreateFailure, Creation, prepare};
+use crate::start::memory;
 use crate::system::{Call, CallError, Output, System};
-use crate::{msg, xen};
 use std::path::Path;
 
 /// Makes the creation of a domU wait for its turn, when other processes must create theirs first.
@@ -81,8 +81,9 @@ impl<'a> Claim<'a> {
     fn prepare_creation(&mut self) -> Result<Creation<'a>, Message> {
         let system = self.system;
         let is_cancelled = || system.is_stop_requested() && self.permit.cause().can_be_cancelled();
-        if self.needs_memory_of_ended_guest() {
-            xen::wait_until_freed(system, self.host_state.toolstack, |_| !is_cancelled());
+        let toolstack = self.host_state.toolstack;
+        if memory::must_wait(system, toolstack, &self.host_state.domains, self.planned) {
+            memory::wait(system, toolstack, is_cancelled);
         }
         if is_cancelled() {
             return Err(msg!("cancelled"));
@@ -93,24 +94,8 @@ impl<'a> Claim<'a> {
             return Err(why);
         }
         self.check_config()?;
-        prepare(system, self.host_state.toolstack, self.planned)
+        prepare(system, toolstack, self.planned)
             .map_err(|failure| self.note_create_failure(failure))
-    }
-
-    /// Whether Xen is still freeing the memory of a domain, and the domU may not fit beside it.
-    fn needs_memory_of_ended_guest(&self) -> bool {
-        if !self.host_state.domains.iter().any(Domain::is_being_freed) {
-            return false;
-        }
-        // What Dom0 could give up does not count, because it would not get that back.
-        let info = xen::info(self.system, self.host_state.toolstack);
-        let free = info.ok().and_then(|info| info.free_memory_mib);
-        let memory = self.planned.config.settings.memory();
-        let (Some(free), Some(memory)) = (free, memory) else {
-            return true;
-        };
-        // The margin is ample for page tables, video memory and a stub domain.
-        free < memory + memory / 8 + 256
     }
 
     /// Checks that the config file is still the one that the decision was about.
