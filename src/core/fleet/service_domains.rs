@@ -1,6 +1,7 @@
 //! Xen's own *service domains*, which are no guests: the xenstore domain, stub domains and driver
 //! domains. They belong to their host, or to the guest that they serve.
 
+use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::Inventory;
 use crate::core::words::xen::Domain;
 
@@ -32,8 +33,11 @@ pub(crate) fn is_service_domain(domain: &Domain, host: &impl ServiceFacts) -> bo
 }
 
 impl Inventory {
-    /// Releases up to 0.7 send their service domains along.
+    /// Releases up to 0.7 send their service domains along. A later one knows better which they are.
     pub(crate) fn without_service_domains(mut self) -> Inventory {
+        if self.release().supports(Ability::OmitsServiceDomains) {
+            return self;
+        }
         let mut guests = self.domains.clone();
         guests.retain(|domain| !is_service_domain(domain, &self));
         self.domains = guests;
@@ -75,6 +79,7 @@ mod tests {
             hosts = hosts.domain("beta", DomainNameKind::Plain, "-b----");
             hosts.on("beta").domains[at].name = name.to_string();
         }
+        hosts.on("beta").version = "0.7.0".to_string();
         let left = hosts.on("beta").clone().without_service_domains().domains;
         let left: Vec<&str> = left.iter().map(|domain| domain.name.as_str()).collect();
         assert_eq!(left, ["web", "mail-dm"]);

@@ -10,6 +10,8 @@ pub enum Release {
     V0_3,
     V0_4,
     V0_5,
+    /// Also 0.7.
+    V0_6,
     /// This release, or a later one.
     Current,
 }
@@ -55,6 +57,8 @@ pub(crate) enum Ability {
     /// It runs these when they are passed to it: `status`, `recover` and `restart` for named domUs,
     /// and `history` and `check` for all.
     MorePassedCommands,
+    /// Its inventory leaves out Xen's service domains.
+    OmitsServiceDomains,
 }
 
 /// How a host sends a domU.
@@ -88,6 +92,8 @@ impl Release {
             Release::V0_4
         } else if version.starts_with("0.5.") {
             Release::V0_5
+        } else if version.starts_with("0.6.") || version.starts_with("0.7.") {
+            Release::V0_6
         } else {
             Release::Current
         }
@@ -107,7 +113,8 @@ impl Release {
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
-            Ability::FailoverResults | Ability::MorePassedCommands => Release::Current,
+            Ability::FailoverResults | Ability::MorePassedCommands => Release::V0_6,
+            Ability::OmitsServiceDomains => Release::Current,
         };
         self >= since
     }
@@ -135,6 +142,8 @@ mod tests {
         assert!(Release::from_version("0.3.0").supports(Ability::TaggedLines));
         assert!(!Release::from_version("0.3.0").supports(Ability::Lists));
         assert!(Release::from_version("0.4.0").supports(Ability::Lists));
+        assert!(Release::from_version("0.7.0").supports(Ability::FailoverResults));
+        assert!(!Release::from_version("0.7.0").supports(Ability::OmitsServiceDomains));
         assert!(Release::from_version("0.5.0") < Release::Current);
         for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
             assert_eq!(Release::from_version(version), Release::Current);
