@@ -42,6 +42,10 @@ impl WatchdogDevice {
     /// order in which their drivers are loaded, so that can happen at any boot.
     pub(crate) fn change(&self, identity: &str, modules_file: &str) -> Option<(String, String)> {
         let recorded = modules_file.lines().next()?.trim_start_matches("# ");
+        // Releases up to 0.7 named Xen's driver for a built-in one. That is always the first.
+        if recorded == XEN_DRIVER && self.driver.is_none() {
+            return None;
+        }
         let present = self.driver.as_deref().unwrap_or(identity);
         let has_changed = self.exists && !present.is_empty() && present != recorded;
         has_changed.then(|| (recorded.to_string(), present.to_string()))
