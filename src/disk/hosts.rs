@@ -229,3 +229,38 @@ fn facts_in(answer: Result<DiskAnswer, Message>) -> Result<HostDisks, Message> {
         _ => Err(DiskAnswer::unexpected()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::context::Environment;
+    use crate::system::real::RealSystem;
+
+    /// Without a login, the order would be carried out on this host.
+    #[test]
+    fn an_order_for_a_host_that_has_not_answered_is_refused() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let environment = Environment::default();
+        let hosts = DiskHosts {
+            context: Context::new(&system, &system, &environment),
+            survey: Survey::default(),
+            with_records: false,
+            logins: Vec::new(),
+        };
+        let inspect = |host: &str| {
+            let order = DiskOrder::Inspect {
+                with_domus: false,
+                with_records: false,
+            };
+            (host.parse().unwrap(), order)
+        };
+        for orders in [
+            vec![inspect("beta")],
+            vec![inspect("beta"), inspect("gamma")],
+        ] {
+            let why = hosts.order_all(&orders).unwrap_err();
+            assert_eq!(why.english(), "beta: it was not asked");
+        }
+    }
+}

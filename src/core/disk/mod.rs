@@ -31,6 +31,8 @@ pub(crate) mod resync;
 mod space;
 pub(crate) mod survey;
 mod target;
+#[cfg(test)]
+mod tests;
 pub(crate) mod volume;
 
 use crate::core::words::advice::Note;

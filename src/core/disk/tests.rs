@@ -1,0 +1,152 @@
+//! Refusals on facts that the simulated hosts cannot show.
+
+use super::checks::{check_hosts, check_layout};
+use super::edit::FileText;
+use super::grow;
+use super::job::{DiskJob, NextStep};
+use super::new_replica::{await_resync, connect_tasks};
+use super::survey::{HostDisks, Survey};
+use crate::core::drbd::layout::ResourceLayout;
+use crate::core::drbd::testing::healthy;
+use crate::core::drbd::{Connection, Disk, DrbdVersion};
+use crate::core::words::size::Size;
+use serde_json::json;
+
+const FILE: &str = "/etc/drbd.d/web.res";
+
+fn layout() -> ResourceLayout {
+    let site = |host: &str, address: &str| {
+        let volume = json!({"number": 0, "minor": 1, "device": "/dev/drbd1", "disk": "/dev/vg0/web", "implicit": true});
+        json!({"host": host, "address": address, "volumes": [volume]})
+    };
+    let layout = json!({
+        "name": "web", "file": FILE, "is_plain": true, "has_fixed_size": false,
+        "sites": [site("alpha", "192.0.2.1:7788"), site("beta", "192.0.2.2:7788")],
+        "minors": [1], "ports": [7788],
+    });
+    serde_json::from_value(layout).unwrap()
+}
+
+fn host(name: &str) -> HostDisks {
+    let host = json!({
+        "host": name, "peers": [], "dead_hosts": [], "former_replicas": [],
+        "has_migration_key": true, "is_in_cluster": false,
+        "conf": {"resources": [], "common": {}}, "configured": [], "replicas": [],
+        "in_kernel": {"names": [], "minors": [], "ports": []}, "device_sizes": {},
+        "never_written": [], "with_unused_metadata": [], "left_promoted": [],
+        "groups": [], "volumes": [], "files": {}, "symlinks": [], "configs": [],
+        "paths_in_use": [], "kept_domus": [], "busy_domus": [], "jobs": [],
+    });
+    let mut host: HostDisks = serde_json::from_value(host).unwrap();
+    host.version = Some(DrbdVersion::V84);
+    host
+}
+
+fn pair() -> Survey {
+    Survey {
+        hosts: vec![host("alpha"), host("beta")],
+        ..Survey::default()
+    }
+}
+
+fn rebuild_on_beta() -> DiskJob {
+    let job = json!({
+        "id": 1, "run": 1, "command": "", "resource": "web", "sites": layout().sites,
+        "domus": ["web"], "former_replicas": [], "work": {"rebuild": "beta"},
+    });
+    serde_json::from_value(job).unwrap()
+}
+
+#[test]
+fn hosts_need_the_same_common_section_but_for_the_paths_of_handlers() {
+    let are_alike = |option: &str, own: Option<&str>, theirs: Option<&str>| {
+        let mut survey = pair();
+        for (host, value) in survey.hosts.iter_mut().zip([theirs, own]) {
+            host.conf
+                .common
+                .extend(value.map(|it| (option.to_string(), it.to_string())));
+        }
+        check_hosts(&rebuild_on_beta(), &survey).is_ok()
+    };
+    assert!(are_alike("protocol", Some("C"), Some("C")));
+    assert!(!are_alike("protocol", Some("A"), Some("C")));
+    assert!(!are_alike("fencing", None, Some("resource-only")));
+    assert!(are_alike("fence-peer", Some("/bin/a"), Some("/bin/b")));
+    assert!(!are_alike("fence-peer", None, Some("/bin/b")));
+}
+
+#[test]
+fn external_metadata_and_resources_of_linstor_are_left_alone() {
+    let survey = Survey::default();
+    assert!(check_layout(&layout(), &survey).is_ok());
+    let external = ResourceLayout {
+        is_plain: false,
+        ..layout()
+    };
+    assert!(check_layout(&external, &survey).is_err());
+    let of_linstor = ResourceLayout {
+        file: "/var/lib/linstor.d/web.res".into(),
+        ..layout()
+    };
+    assert!(check_layout(&of_linstor, &survey).is_err());
+}
+
+#[test]
+fn a_disk_with_a_fixed_size_does_not_grow() {
+    let (size, survey) = (Size(1 << 30), Survey::default());
+    assert!(grow::is_needed(&layout(), size, &survey).unwrap());
+    let fixed = ResourceLayout {
+        has_fixed_size: true,
+        ..layout()
+    };
+    assert!(grow::is_needed(&fixed, size, &survey).is_err());
+}
+
+#[test]
+fn a_symbolic_link_is_not_replaced() {
+    let mut host = host("alpha");
+    assert!(host.change(FILE, FileText::default()).is_ok());
+    host.symlinks.push(FILE.into());
+    assert!(host.change(FILE, FileText::default()).is_err());
+}
+
+#[test]
+fn another_resource_of_that_name_is_not_replaced() {
+    let job = rebuild_on_beta();
+    assert!(check_hosts(&job, &pair()).is_ok());
+
+    let mut in_kernel = pair();
+    in_kernel.hosts[1].in_kernel.names.insert("web".into());
+    assert!(check_hosts(&job, &in_kernel).is_err());
+
+    let mut foreign = layout();
+    foreign.sites[0].host = "gamma".parse().unwrap();
+    foreign.sites[1].host = "delta".parse().unwrap();
+    let mut in_file = pair();
+    in_file.hosts[1].conf.resources.push(foreign);
+    assert!(check_hosts(&job, &in_file).is_err());
+}
+
+#[test]
+fn a_connected_replica_is_not_done_before_it_has_the_data() {
+    let (job, mut survey) = (rebuild_on_beta(), pair());
+    survey.hosts[1].replicas.push(healthy("web", "alpha"));
+    let next = await_resync(&job, job.new_sites(), &survey);
+    assert!(matches!(next, Ok(NextStep::Done)));
+    survey.hosts[1].replicas[0].volumes[0].disk = Disk::Inconsistent;
+    assert!(await_resync(&job, job.new_sites(), &survey).is_err());
+}
+
+/// `drbdadm adjust` would take from a migration its two Primaries.
+#[test]
+fn no_host_is_adjusted_while_the_domu_is_busy() {
+    let (job, mut survey) = (rebuild_on_beta(), pair());
+    let (mut source, mut new) = (healthy("web", "beta"), healthy("web", "alpha"));
+    source.peers[0].connection = Connection::StandAlone;
+    new.volumes[0].disk = Disk::Inconsistent;
+    survey.hosts[0].replicas.push(source);
+    survey.hosts[1].replicas.push(new);
+    assert_eq!(connect_tasks(&job, &survey).unwrap().len(), 1);
+    survey.hosts[0].busy_domus = job.domus.clone();
+    assert!(connect_tasks(&job, &survey).is_err());
+}
