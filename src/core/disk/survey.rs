@@ -369,7 +369,7 @@ impl HostDisks {
         if known.is_none() && !self.includes_resource_folder() {
             let line = "include \"drbd.d/*.res\";";
             return Err(msg!(
-                "{} on {} lacks this line: {}",
+                "{} on {} lacks this line:\n  {}",
                 DRBD_CONF,
                 self.host,
                 Message::command(line)
