@@ -24,6 +24,7 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
+use crate::host::store::declared::WATCHED_PEERS;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, former_replicas, growing_disks, last_primaries,
     maintenance, remembered_fleet, status_file,
@@ -314,6 +315,7 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
     let mut data = DataOfDisks {
         last_primaries: last_primaries::read(system),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
+        watched_peers: WATCHED_PEERS.known_entries(system),
         abandoned: old_copies::abandoned_by_failovers(system, drbd),
         ..DataOfDisks::default()
     };

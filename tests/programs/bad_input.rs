@@ -81,6 +81,7 @@ fn state_of(lab: &Lab) -> Vec<String> {
     // Whatever looks at a host may fill its caches.
     let caches = [
         "/run/xen-migrate/configs/",
+        "/run/xen-migrate/watched-peers.json",
         "/var/lib/xen-migrate/fleet.json",
         "/var/lib/xen-migrate/last-primaries.json",
         "/var/lib/xen-migrate/last-writers.json",

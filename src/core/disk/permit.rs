@@ -194,10 +194,12 @@ fn is_ahead(copy: &DiskCopy<'_>, keeper: &HostDisks, replica: &Replica, is_dead:
     if declared.any(|(name, host)| name == copy.resource && host.same_host(copy.host)) {
         return true;
     }
+    let mut watched = data.watched_peers.iter();
     // A failover covers no disk without a domU. If it has left out a domU, that was meant.
     let is_unused_there = is_dead
         && copy.domus.is_empty()
         && has_host(&data.hosts_with_lists, copy.host)
+        && watched.any(|it| it.is_about(copy.resource, copy.host))
         && !data.last_primaries.contains_key(copy.resource)
         && link.is_some_and(DrbdLink::is_trying_to_connect);
     is_current && (is_unused_there || link.is_some_and(DrbdLink::is_outdated))

@@ -15,6 +15,7 @@ use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::stored::last_primary::LastPrimaries;
 use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::watched_peers::WatchedPeer;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, unique};
@@ -137,6 +138,9 @@ pub(crate) struct DataOfDisks {
     pub last_primaries: LastPrimaries,
     /// The hosts that have told it of their domUs.
     pub hosts_with_lists: Vec<HostName>,
+    /// 0.7.0 has none.
+    #[serde(default)]
+    pub watched_peers: Vec<WatchedPeer>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -11,3 +11,4 @@ pub mod notes;
 pub mod remembered_fleet;
 pub(crate) mod rename;
 pub mod status_file;
+pub(crate) mod watched_peers;

@@ -5,14 +5,16 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
+use crate::core::stored::watched_peers;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS};
+use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
 use crate::host::store::{domu_lists, domu_notes};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
     note_with(system, &host_state.drbd, &|name| {
@@ -50,6 +52,9 @@ pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
     let _ = LAST_PRIMARIES.update(system, |records| {
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
+    let _ = WATCHED_PEERS.update(system, |all| {
+        all.retain(|it| it.lost_at.is_none() || !it.host.same_host(host));
+    });
 }
 
 fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&ResourceName) -> bool) {
@@ -64,6 +69,10 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     note_writers(system, &seen);
+    let now = system.now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let _ = WATCHED_PEERS.update(system, |all| {
+        *all = watched_peers::update(all, seen.replicas, seen.configured, now.as_secs());
+    });
     // A damaged file can tell nothing that DRBD does not show now.
     let is_shown = |it: &ResourceConfig| {
         let replica = drbd.kernel_replica(&it.resource);

@@ -4,6 +4,7 @@ use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
+use crate::core::stored::watched_peers::WatchedPeer;
 use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
 
@@ -39,6 +40,16 @@ pub(crate) const LAST_WRITERS: Record<LastWriters> = Record::new(
         if_full: IfFull::SpareFileOnly,
         audit: None,
         damage: Damage::CountsAsAbsent,
+    },
+);
+
+/// Only an entry lets `disk` take a dead host's copy for unused. A boot ends all of them, because
+/// this host has seen nothing while it was down.
+pub(crate) const WATCHED_PEERS: Record<Vec<WatchedPeer>> = Record::new(
+    "/run/xen-migrate/watched-peers.json",
+    Rules {
+        if_full: IfFull::RemoveOld,
+        ..Rules::CACHE
     },
 );
 
