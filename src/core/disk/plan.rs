@@ -84,8 +84,8 @@ fn refusal(why: Note) -> Failure {
 
 pub(crate) fn unreachable(mut why: Note) -> Failure {
     if why.advice.is_empty() {
-        why.advice
-            .push(Advice::Do(msg!("Bring back the hosts that are away.")));
+        let again = msg!("Run the command again when all its hosts can take part.");
+        why.advice.push(Advice::Do(again));
     }
     Failure::of_note(Exit::Unreachable, why)
 }

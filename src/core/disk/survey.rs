@@ -61,6 +61,7 @@ pub(crate) struct HostDisks {
     pub former_replicas: Vec<FormerReplica>,
     pub has_migration_key: bool,
     pub is_in_cluster: bool,
+    /// Only 0.7 reads this.
     #[serde(default)]
     pub is_in_maintenance: bool,
     /// The path of `xen-drbd`, if the resources there should have its handlers.
