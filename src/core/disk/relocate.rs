@@ -142,7 +142,11 @@ fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
     let mut tasks = Vec::new();
     for (name, change) in work.conf_changes.clone() {
         if name != relocation.to {
-            tasks.extend(drop_old_peer(work, survey.host(&name)?)?);
+            tasks.extend(drop_old_peer(
+                &job.resource,
+                work.from,
+                survey.host(&name)?,
+            )?);
         }
         tasks.push((name, permit.switch(change)));
     }
@@ -154,17 +158,20 @@ fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
     do_all(tasks)
 }
 
-fn drop_old_peer(work: &Move<'_>, host: &HostDisks) -> Result<Option<DiskTask>, Note> {
-    let resource = &work.job.resource;
+pub(super) fn drop_old_peer(
+    resource: &ResourceName,
+    from: &HostName,
+    host: &HostDisks,
+) -> Result<Option<DiskTask>, Note> {
     let replica = host.running_replica(resource)?;
     let awaits_handler = replica.role == Role::Primary && !replica.suspended.is_empty();
     let links = host.links(resource);
-    let old_link = links.iter().find(|link| link.leads_to(work.from));
+    let old_link = links.iter().find(|link| link.leads_to(from));
     if awaits_handler || old_link.is_some_and(|link| link.is_connected()) {
         return Err(host.state_as_obstacle(resource));
     }
     let waiting = old_link.filter(|it| it.has_connection_name() || it.is_trying_to_connect());
-    Ok(waiting.map(|_| (host.host.clone(), DiskStep::DropPeer(work.from.clone()))))
+    Ok(waiting.map(|_| (host.host.clone(), DiskStep::DropPeer(from.clone()))))
 }
 
 fn connect(work: &Move<'_>) -> Result<NextStep, Note> {

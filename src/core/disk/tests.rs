@@ -1,14 +1,23 @@
 //! Refusals on facts that the simulated hosts cannot show.
 
 use super::checks::{check_hosts, check_layout};
+use super::domus::check_can_part;
 use super::edit::FileText;
 use super::grow;
+use super::job::Relocation;
 use super::job::{DiskJob, NextStep};
 use super::new_replica::{await_resync, connect_tasks};
+use super::plan::only_disk_called;
+use super::relocate::drop_old_peer;
+use super::removal::Removal;
+use super::space::check_pool;
 use super::survey::{HostDisks, Survey};
+use super::volume::{LvmVolume, VolumeName};
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
 use crate::core::drbd::{Connection, Disk, DrbdVersion};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::words::message::Message;
 use crate::core::words::size::Size;
 use serde_json::json;
 
@@ -149,4 +158,85 @@ fn no_host_is_adjusted_while_the_domu_is_busy() {
     assert_eq!(connect_tasks(&job, &survey).unwrap().len(), 1);
     survey.hosts[0].busy_domus = job.domus.clone();
     assert!(connect_tasks(&job, &survey).is_err());
+}
+
+#[test]
+fn the_old_peer_is_not_dropped_while_it_is_connected() {
+    let (web, beta) = (layout().name, host("beta").host);
+    let mut source = host("alpha");
+    source.replicas.push(healthy("web", "beta"));
+    assert!(drop_old_peer(&web, &beta, &source).is_err());
+    source.replicas[0].peers[0].connection = Connection::StandAlone;
+    assert!(drop_old_peer(&web, &beta, &source).is_ok());
+}
+
+#[test]
+fn a_home_does_not_leave_during_a_migration() {
+    let can_part = |state| {
+        let (job, mut survey) = (rebuild_on_beta(), pair());
+        let (web, beta) = (&job.domus[0], host("beta").host);
+        survey.hosts[1].domus = Some(Default::default());
+        let home = &mut survey.hosts[0];
+        home.kept_domus = job.domus.clone();
+        let records = home.domus.insert(Default::default()).entry(web.clone());
+        records.or_default().state_entry = Some(StateEntry::new(web, state, &beta, Moment(0)));
+        let relocation = Relocation {
+            from: layout().sites.remove(0),
+            to: beta,
+            is_cleanup: false,
+            accepts_old_data: false,
+        };
+        check_can_part(&job, &relocation, &survey).is_ok()
+    };
+    assert!(can_part(MigrationState::Away));
+    assert!(!can_part(MigrationState::Leaving));
+}
+
+#[test]
+fn no_disk_is_taken_from_a_release_that_cannot_rehearse_that() {
+    let mut removal = Removal::new(Message::plain(""), &layout().name, 1);
+    let mut host = host("alpha");
+    host.in_kernel.names.insert("web".into());
+    assert!(removal.take_from(&host, Vec::new(), true).is_err());
+    host.can_rehearse = true;
+    assert!(removal.take_from(&host, Vec::new(), true).is_ok());
+}
+
+#[test]
+fn a_thin_pool_whose_room_is_unknown_is_not_filled() {
+    let volume = |name: &str| LvmVolume {
+        name: VolumeName {
+            group: "vg0".into(),
+            name: name.into(),
+        },
+        size: Size(1 << 30),
+        tags: Vec::new(),
+        is_open: false,
+        is_thin: true,
+        pool: Some("pool".into()),
+        free_in_pool: None,
+        is_raid: false,
+        has_snapshot: false,
+        uuid: None,
+    };
+    let mut host = host("alpha");
+    host.volumes.push(volume("pool"));
+    assert!(check_pool(&host, &volume("web"), 1).is_err());
+    host.volumes[0].free_in_pool = Some(Size(2));
+    assert!(check_pool(&host, &volume("web"), 1).is_ok());
+}
+
+#[test]
+fn of_two_disks_with_one_name_none_is_guessed() {
+    let mut survey = Survey {
+        hosts: vec![host("omega"), host("alpha"), host("gamma")],
+        ..Survey::default()
+    };
+    survey.hosts[1].conf.resources.push(layout());
+    assert!(only_disk_called(&layout().name, &survey).is_ok());
+    let mut other = layout();
+    other.sites[0].host = "gamma".parse().unwrap();
+    other.sites[1].host = "delta".parse().unwrap();
+    survey.hosts[2].conf.resources.push(other);
+    assert!(only_disk_called(&layout().name, &survey).is_err());
 }
