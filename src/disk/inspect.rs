@@ -24,10 +24,10 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
-use crate::host::store::declared::WATCHED_PEERS;
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES, WATCHED_PEERS};
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lists, domu_lock, former_replicas, growing_disks, last_primaries,
-    maintenance, remembered_fleet, status_file,
+    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, maintenance, remembered_fleet,
+    status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -74,7 +74,7 @@ pub(super) fn inspect(
             .into_iter()
             .map(|it| it.host)
             .collect(),
-        former_replicas: former_replicas::read(system),
+        former_replicas: FORMER_REPLICAS.known_entries(system),
         has_migration_key: ssh::has_key(system, &us),
         is_in_cluster,
         handler_program: wants_handlers
@@ -101,7 +101,7 @@ pub(super) fn inspect(
         inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
         jobs,
-        cancelled_jobs: disk_jobs::cancelled(system),
+        cancelled_jobs: disk_jobs::CANCELLED.known_entries(system),
         running_command: system
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
@@ -313,7 +313,7 @@ fn add_domus(
 
 fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> DataOfDisks {
     let mut data = DataOfDisks {
-        last_primaries: last_primaries::read(system),
+        last_primaries: LAST_PRIMARIES.known_entries(system),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
         watched_peers: WATCHED_PEERS.known_entries(system),
         abandoned: old_copies::abandoned_by_failovers(system, drbd),

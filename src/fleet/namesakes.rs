@@ -48,7 +48,12 @@ pub(crate) fn catch_up(
     loop {
         let mut next = remembered.other_hosts(us);
         let are_all_peers = next.iter().all(|host| has_host(&own_peers, host));
-        if !peers.has_key() || (are_all_peers && dead.is_empty()) {
+        if remembered.is_empty() && remembered_fleet::is_damaged(system) {
+            next = own_peers.clone();
+        } else if are_all_peers && dead.is_empty() {
+            return remembered;
+        }
+        if !peers.has_key() {
             return remembered;
         }
         next.retain(|host| {
@@ -89,7 +94,10 @@ pub(crate) fn silent_host_with_the_name(
     domu: &DomuName,
     resources: Vec<ResourceName>,
 ) -> Option<HostName> {
-    let remembered = remembered_fleet::read(system);
+    let mut remembered = remembered_fleet::read(system);
+    if remembered.is_empty() && remembered_fleet::is_damaged(system) {
+        remembered = catch_up(system, host_state, peers);
+    }
     let host = host_that_took_the_name(system, host_state, &remembered, peers, domu, resources)?;
     if matches!(peers.state(&host), PeerState::NotAsked) {
         peers.inventories(

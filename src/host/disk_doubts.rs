@@ -85,7 +85,7 @@ pub(crate) fn old_data_doubt_of(
     if let Some(doubt) = old_copies::doubt(system, replica, file) {
         return Some(doubt);
     }
-    let here = domu_notes::read(system, domu).unwrap_or_default();
+    let here = domu_notes::known(system, domu);
     let elsewhere = others.iter().filter_map(|there| there.notes.as_ref());
     let all_notes = [&here].into_iter().chain(elsewhere);
     let mut noted = unique(all_notes.clone().flat_map(|it| it.abandoned.clone()));

@@ -46,7 +46,8 @@ pub(super) fn note(
         return;
     };
     // After a failover here, it is the data that the operator has chosen.
-    let is_chosen = domu_notes::abandoned_data(system, domu)
+    let is_chosen = domu_notes::known(system, domu)
+        .abandoned
         .iter()
         .any(|it| it.uuids == fork.common.uuids && !it.host.same_host(&host_state.host));
     if !is_chosen {

@@ -3,12 +3,15 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{HostProblem, Inventory};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::notes::AbandonedData;
+use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join};
+use crate::core::words::names::{HostName, ResourceName, join};
+use crate::host::act::services::{delete, exists, write};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::store::declared::FORMER_REPLICAS;
@@ -23,26 +26,52 @@ pub(crate) fn doubt(
     configured: &ResourceConfig,
 ) -> Option<DiskDoubt> {
     let mut records = match FORMER_REPLICAS.read(system) {
-        Ok(records) => records?,
-        // The other hosts never connect to an old copy again.
-        Err(_)
-            if links(replica, Some(configured))
-                .iter()
-                .all(DrbdLink::is_connected) =>
-        {
-            return None;
-        }
-        Err(why) => return Some(DiskDoubt::MaybeOldCopy(why)),
+        Ok(records) => records.unwrap_or_default(),
+        Err(why) => return unless_connected(replica, configured, why),
     };
     records.retain(|it| it.resource == configured.resource);
-    if records.is_empty() {
+    if !records.is_empty()
+        && let Ok(us) = hostname::host(system)
+        && let Some(own) = records
+            .into_iter()
+            .find(|it| it.bars(&us, configured, Some(replica)))
+    {
+        return Some(DiskDoubt::OldCopy(own));
+    }
+    let mark = unsaved_mark(&configured.resource);
+    if !exists(system, &mark) {
         return None;
     }
-    let us = hostname::host(system).ok()?;
-    let mut records = records.into_iter();
-    records
-        .find(|it| it.bars(&us, configured, Some(replica)))
-        .map(DiskDoubt::OldCopy)
+    let what = msg!("this host was told of a move, and could not save that");
+    let why = Note::new(what, [OwnFile::FormerReplicas.advice(&mark)]);
+    unless_connected(replica, configured, why)
+}
+
+/// The other hosts never connect to an old copy again.
+fn unless_connected(replica: &Replica, conf: &ResourceConfig, why: Note) -> Option<DiskDoubt> {
+    let is_connected = links(replica, Some(conf))
+        .iter()
+        .all(DrbdLink::is_connected);
+    (!is_connected).then_some(DiskDoubt::MaybeOldCopy(why))
+}
+
+/// Stands for a record that could not be saved. It is empty, so a full disk still takes it.
+fn unsaved_mark(resource: &ResourceName) -> String {
+    format!("/var/lib/xen-migrate/moved-{resource}")
+}
+
+/// Saves for good what a full disk has refused, if that is possible by now.
+pub(crate) fn save_spare(system: &dyn System) {
+    FORMER_REPLICAS.save_spare(system);
+    if FORMER_REPLICAS.spare_in_use(system).is_some() {
+        return;
+    }
+    for record in FORMER_REPLICAS.known_entries(system) {
+        let (is_about_us, mark) = (!record.now_on.is_empty(), unsaved_mark(&record.resource));
+        if is_about_us && exists(system, &mark) {
+            let _ = delete(system, &mark);
+        }
+    }
 }
 
 /// The problem of a host that knows of its old copies only until it reboots.
@@ -135,5 +164,9 @@ fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Messa
         news.resource,
         join(&news.now_on, ", ")
     ));
-    FORMER_REPLICAS.update(system, |all| record.put_into(all))
+    let saved = FORMER_REPLICAS.update(system, |all| record.put_into(all));
+    if saved.is_err() {
+        let _ = write(system, &unsaved_mark(&news.resource), b"");
+    }
+    saved
 }

@@ -59,7 +59,7 @@ impl Place {
         write_unit_file(system, &self.unit(DROP_IN), &conditions)?;
         // The timer comes first, so that no maintenance is ever without an end.
         self.switch_timer(system, "enable")?;
-        cluster_maintenance::save(system, self.state, maintenance)
+        cluster_maintenance::record(self.state).save(system, maintenance)
     }
 
     fn has_timer(&self, system: &dyn System) -> bool {

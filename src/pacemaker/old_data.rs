@@ -64,7 +64,7 @@ fn remove_disproved(
     if notes.is_empty() {
         return Ok(());
     }
-    let (drbd, former) = (inspect(), FORMER_REPLICAS.require(system));
+    let (drbd, former) = (inspect(), FORMER_REPLICAS.read(system));
     for (resource, note) in notes {
         let Some(replica) = drbd.kernel_replica(&resource) else {
             continue;
@@ -74,7 +74,7 @@ fn remove_disproved(
         let is_about_it = |it: &FormerReplica| it.is_old_copy(&resource, &note.host);
         let may_have_moved = former
             .as_ref()
-            .map_or(true, |all| all.iter().any(is_about_it));
+            .map_or(true, |all| all.iter().flatten().any(is_about_it));
         if may_have_moved && !configured.is_some_and(|it| it.has_host(&note.host)) {
             continue;
         }
@@ -215,6 +215,33 @@ mod tests {
             remove_disproved(&system, || drbd).unwrap();
             let deleted = system.command_lines().contains(&delete.to_string());
             assert_eq!(deleted, goes);
+        }
+    }
+
+    /// drbd.conf does not name the host of the note, and DRBD is content with the others.
+    #[test]
+    fn a_note_stays_if_its_host_may_have_an_old_copy() {
+        let (web, beta) = ("web".parse().unwrap(), "dom0-beta".parse().unwrap());
+        let moved = serde_json::to_string(&[FormerReplica::new(&web, &beta, 1)]).unwrap();
+        let pair = r#"<nvpair id="nodes-2-xen-drbd-old-data-web" name="xen-drbd-old-data-web" value="dom0-alpha 2026-12-23T16:08:31Z"/>"#;
+        let words = ["--delete", "--scope", "nodes", "--xml-text", pair];
+        let delete = Call::new("cibadmin", words).to_string();
+        for (record, goes) in [("[]", true), (moved.as_str(), false), ("[{", false)] {
+            let system = FakeSystem::new()
+                .answers(QUERY, 0, NODES, "")
+                .answers(&delete, 0, "", "")
+                .file("/var/lib/xen-migrate/former-replicas.json", record);
+            let shown = replica(
+                Connection::Connected,
+                Disk::UpToDate,
+                Replication::Established,
+            );
+            let drbd = DrbdState {
+                replicas: vec![shown],
+                ..DrbdState::default()
+            };
+            remove_disproved(&system, || drbd).unwrap();
+            assert_eq!(system.command_lines().contains(&delete), goes, "{record}");
         }
     }
 

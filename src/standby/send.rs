@@ -27,12 +27,12 @@ use crate::host::context::Context;
 use crate::host::forks;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
+use crate::host::old_copies;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
 use crate::host::store::declared::FORMER_REPLICAS;
-use crate::host::store::disk_jobs;
-use crate::host::store::domu_lists;
+use crate::host::store::{disk_jobs, domu_lists, domu_notes};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
@@ -49,7 +49,8 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
-    FORMER_REPLICAS.save_spare(system);
+    old_copies::save_spare(system);
+    domu_notes::save_spares(system);
     disk_jobs::CANCELLED.save_spare(system);
     former::tell_former_hosts(system).map_err(failed)?;
     let problems = domu_lists::problems(system);

@@ -100,6 +100,10 @@ impl RememberedFleet {
         self.0.is_empty()
     }
 
+    pub(crate) fn knows_only(&self, us: &HostName) -> bool {
+        self.0.keys().all(|host| host == us)
+    }
+
     /// Notes what a host shows now.
     pub(crate) fn note(
         &mut self,

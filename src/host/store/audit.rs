@@ -39,7 +39,9 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     autostart_files::audit(&mut audit);
     audit.check_records(caps::FOLDER, ".cap", caps::record);
-    cluster_maintenance::audit(&mut audit);
+    for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
+        audit.check_record(&cluster_maintenance::record(path));
+    }
     audit.check_record(&dead_hosts::RECORD);
     audit.check_records(disk_jobs::FOLDER, ".json", |name: &String| {
         disk_jobs::record::<UnfinishedDisk>(name)

@@ -46,17 +46,13 @@ pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn System) -> Vec<T> {
         .collect()
 }
 
-pub(crate) fn cancelled(system: &dyn System) -> Vec<u32> {
-    CANCELLED.known_entries(system)
-}
-
 /// The spare file is enough, because a full disk may be the very reason to cancel.
 pub(crate) fn note_cancelled(system: &dyn System, id: u32) -> Result<(), Message> {
     let saved = CANCELLED.update(system, |all| {
         all.insert(0, id);
         all.truncate(MOST_CANCELLED);
     });
-    if cancelled(system).contains(&id) {
+    if CANCELLED.known_entries(system).contains(&id) {
         return Ok(());
     }
     saved

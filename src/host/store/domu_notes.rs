@@ -13,12 +13,13 @@ use crate::core::stored::notes::{
     AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover,
 };
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
-use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
+use crate::core::words::names::{DomuName, ResourceName, unique};
+use crate::host::store::record::{Damage, IfFull, Record, Rules, SPARE_FOLDER, owners};
 use crate::system::System;
 use std::collections::BTreeMap;
 
 pub(super) const FOLDER: &str = "/var/lib/xen-migrate/domus";
+const COPY_ENDING: &str = ".abandoned";
 
 // The file as a whole.
 
@@ -36,6 +37,36 @@ pub(super) fn record(domu: &DomuName) -> Record<DomuNotes> {
 pub(in crate::host) fn read(system: &dyn System, domu: &DomuName) -> Result<DomuNotes, Message> {
     let notes = record(domu).read(system).map_err(|why| why.what)?;
     Ok(notes.unwrap_or_default())
+}
+
+/// A second copy of the abandoned data. Unlike a mark, no operator can supply that again if the
+/// notes are damaged or cannot be saved.
+fn copy(domu: &DomuName) -> Record<DomuNotes> {
+    let rules = Rules {
+        lock: Some("notes"),
+        if_full: IfFull::SpareFile,
+        ..Rules::CACHE
+    };
+    Record::at(format!("{FOLDER}/{domu}{COPY_ENDING}"), rules)
+}
+
+/// What is known of the notes. Of damaged ones that is the abandoned data. The inventory reports
+/// them, as `damaged_marks`.
+pub(in crate::host) fn known(system: &dyn System, domu: &DomuName) -> DomuNotes {
+    let mut notes = record(domu).known_entries(system);
+    for old in copy(domu).known_entries(system).abandoned {
+        if !notes.abandoned.contains(&old) {
+            notes.abandoned.push(old);
+        }
+    }
+    notes
+}
+
+/// Saves for good the abandoned data that a full disk has refused, if that is possible by now.
+pub(crate) fn save_spares(system: &dyn System) {
+    for domu in owners(system, SPARE_FOLDER, COPY_ENDING) {
+        copy(&domu).save_spare(system);
+    }
 }
 
 /// The notes of all domUs, as far as they can be read.
@@ -86,11 +117,13 @@ pub(crate) fn replace_all(
     domu: &DomuName,
     kept: DomuNotes,
 ) -> Result<(), Message> {
+    copy(domu).remove(system)?;
     update(system, domu, |notes| *notes = kept)
 }
 
 /// Removes the notes of a domU, even if they cannot be read.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    copy(domu).remove(system)?;
     record(domu).remove(system)
 }
 
@@ -204,13 +237,25 @@ pub(super) fn set_received_config(
 
 // Abandoned data. It is called *old data* when a disk of the domU turns out to hold it.
 
+/// Changes the notes and the [`copy`], each even if the other fails.
+fn update_abandoned(
+    system: &dyn System,
+    domu: &DomuName,
+    change: impl Fn(&mut DomuNotes),
+) -> Result<(), Message> {
+    let copied = copy(domu).update(system, &change);
+    update(system, domu, &change).and(copied)
+}
+
 /// Notes which data a failover leaves behind.
 pub(crate) fn save_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
     abandoned: AbandonedData,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| notes.add_abandoned_data(abandoned))
+    update_abandoned(system, domu, |notes| {
+        notes.add_abandoned_data(abandoned.clone())
+    })
 }
 
 /// Like `save_abandoned_data`, for old data that another host has reported. It is saved here too,
@@ -236,7 +281,7 @@ pub(in crate::host) fn forget_abandoned_data_of(
         notes.abandoned.retain(|old| old.resource != *resource);
         notes.forks.retain(|it| it.common.resource != *resource);
     };
-    if let Err(why) = update(system, domu, forget) {
+    if let Err(why) = update_abandoned(system, domu, forget) {
         system.log(&why.english());
     }
 }
@@ -246,21 +291,20 @@ pub(crate) fn forget_all_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| {
+    update_abandoned(system, domu, |notes| {
         notes.abandoned.clear();
         notes.forks.clear();
     })
 }
 
-/// Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
-pub(crate) fn abandoned_data(system: &dyn System, domu: &DomuName) -> Vec<AbandonedData> {
-    read(system, domu).unwrap_or_default().abandoned
-}
-
 pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
-    all(system)
-        .into_values()
-        .flat_map(|notes| notes.abandoned)
+    let mut domus: Vec<DomuName> = owners(system, FOLDER, ".json");
+    for folder in [FOLDER, SPARE_FOLDER] {
+        domus.extend(owners::<DomuName>(system, folder, COPY_ENDING));
+    }
+    unique(domus)
+        .iter()
+        .flat_map(|domu| known(system, domu).abandoned)
         .collect()
 }
 

@@ -16,7 +16,12 @@ pub(crate) fn save(
     resource: &ResourceName,
     peer: &HostName,
 ) -> Result<(), Message> {
-    write(system, &path(resource), peer.as_str().as_bytes())
+    let saved = write(system, &path(resource), peer.as_str().as_bytes());
+    if saved.is_err() {
+        // A full disk still takes an empty file, and that prevents the promotion too.
+        write(system, &path(resource), b"")?;
+    }
+    saved
 }
 
 /// Returns the peer that was heard since the last call. An unreadable file tells of one too.

@@ -18,6 +18,8 @@ use std::time::Duration;
 
 const LOCK_WAIT: Duration = Duration::from_secs(10);
 
+pub(super) const SPARE_FOLDER: &str = "/run/xen-migrate";
+
 pub(crate) struct Record<T> {
     path: Cow<'static, str>,
     rules: Rules,
@@ -93,7 +95,7 @@ impl<T> Record<T> {
             self.rules.if_full,
             IfFull::SpareFile | IfFull::SpareFileOnly
         )
-        .then(|| format!("/run/xen-migrate/{name}"))
+        .then(|| format!("{SPARE_FOLDER}/{name}"))
     }
 
     pub(crate) fn spare_in_use(&self, system: &dyn System) -> Option<String> {

@@ -1,6 +1,7 @@
 //! Stores what this host remembers of the fleet.
 //!
-//! It is a cache: if the file is lost or damaged, the next list or `status --fleet` fills it again.
+//! The other hosts have the same records, so the next list or `status --fleet` fills a lost file
+//! again. Until then a damaged one stays, as the sign that they have to be asked.
 
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::HostName;
@@ -21,6 +22,10 @@ pub(crate) fn read(system: &dyn System) -> RememberedFleet {
     RECORD.known_entries(system)
 }
 
+pub(crate) fn is_damaged(system: &dyn System) -> bool {
+    RECORD.read(system).is_err()
+}
+
 /// Changes the records, and returns them. A failure to save them is ignored.
 ///
 /// There is no lock: of two simultaneous changes one may be lost, and the next sync makes it again.
@@ -34,6 +39,9 @@ pub(crate) fn update(
         change(fleet);
         fleet.forget_retired_hosts(us);
         after = fleet.clone();
+        if fleet.knows_only(us) && is_damaged(system) {
+            *fleet = RememberedFleet::default();
+        }
     });
     after
 }

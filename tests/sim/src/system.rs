@@ -500,7 +500,12 @@ impl System for SimSystem<'_> {
         let what = format!("write {path}");
         let number = self.lab.begin(&self.host, self.pid, &what);
         let done = self.lab.with(|f| {
-            if f.is_disk_full(&self.host, &path) {
+            // An empty file needs no block. Only a whole folder that is full lacks inodes too.
+            let needs_room = match path.rsplit_once('/') {
+                Some((folder, _)) if text.is_empty() => folder,
+                _ => &path[..],
+            };
+            if f.is_disk_full(&self.host, needs_room) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             f.host_mut(&self.host).files.replace(&path, text)

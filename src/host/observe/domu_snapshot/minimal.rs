@@ -86,8 +86,7 @@ impl HostState {
 
             // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
-            // Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
-            notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
+            notes: Some(domu_notes::known(system, domu)),
             has_no_key: !ssh::has_key(system, &self.host),
             wire_abilities: Some(WireAbilities {
                 frames: true,
