@@ -209,7 +209,9 @@ impl HostState {
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
             || self.status_file.state_entry(domu).is_some()
-            || domains.any(|domain| domain_name_kind(domu, &domain.name).is_some())
+            || domains.any(|domain| {
+                domain_name_kind(domu, &domain.name).is_some() && self.is_guest(system, domain)
+            })
             || has_config()
     }
 }
