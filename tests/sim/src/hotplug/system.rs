@@ -279,7 +279,9 @@ impl System for ScriptSystem<'_> {
         };
         let file = File::open(root.join(format!("run/xen-migrate/{name}.lock"))).ok()?;
         FileExt::try_lock_shared(&file).err()?;
-        Some(LockHolder::running(io::read_to_string(file).ok()?.trim()))
+        // The file has `pid PID PURPOSE since TIME`.
+        let text = io::read_to_string(file).ok()?;
+        Some(LockHolder::running(text.trim().splitn(3, ' ').last()?))
     }
 
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()> {

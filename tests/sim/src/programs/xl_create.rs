@@ -208,7 +208,18 @@ pub fn gone(id: u32) -> String {
 /// Adds the settings of VNC and SPICE in the config's `text` to what `xl create -n` prints. A guest
 /// that is not HVM has its VNC in a frame buffer, and no SPICE.
 fn with_console(mut printed: String, config: &DomuConfig, text: &str) -> String {
-    for (key, word) in text.lines().filter_map(|line| line.split_once('=')) {
+    let mut settings = Vec::new();
+    for line in text.lines() {
+        match line
+            .split(['"', '\''])
+            .nth(1)
+            .filter(|_| line.starts_with("vfb"))
+        {
+            Some(frame_buffer) => settings.extend(frame_buffer.split(',')),
+            None => settings.push(line),
+        }
+    }
+    for (key, word) in settings.iter().filter_map(|it| it.split_once('=')) {
         let word = word.trim().trim_matches(['"', '\'']);
         let flag = json!(if word == "0" { "False" } else { "True" });
         let number = json!(word.parse::<u64>().unwrap_or(0));
