@@ -8,7 +8,9 @@ use crate::core::start::hotplug::may_restart;
 use crate::core::words::message::Message;
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
+use crate::host::observe::hostname;
 use crate::host::outlived_disks;
+use crate::host::store::declared::LAST_WRITERS;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
@@ -43,6 +45,14 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
             &resource.configured,
             &resource.replica,
         );
+        // After a plain `xl create` or an upgrade, nothing else may have recorded who has written.
+        if !resource.replica.peer_is_primary()
+            && let Ok(us) = hostname::host(system)
+        {
+            let _ = LAST_WRITERS.update(system, |all| {
+                all.entry(resource.name().clone()).or_insert(us);
+            });
+        }
     }
     if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);
