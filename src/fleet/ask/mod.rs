@@ -33,6 +33,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
+use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::domu_notes;
 use crate::system::System;
 use std::slice;
@@ -184,11 +185,18 @@ pub(crate) fn ask_with_optional_hosts(
             add_host(&mut asked_first, &former.host);
         }
     }
+    let has_lost_former_replicas = FORMER_REPLICAS.read(system).is_err();
     let mut peers = Peers::new(system, &here.host);
     let all_answers =
         transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {
             let remembered_there = there.remembered.other_hosts(&there.host);
-            [there.known_hosts(), remembered_there].concat()
+            let mut named = [there.known_hosts(), remembered_there].concat();
+            for former in &there.former_replicas {
+                if has_lost_former_replicas && former.may_run_a_domu(&here.host) {
+                    add_host(&mut named, &former.host);
+                }
+            }
+            named
         });
     for there in all_answers.iter().flat_map(|asked| &asked.answer) {
         for host in &hosts_that_may_have_domus(there) {
