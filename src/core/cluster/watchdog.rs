@@ -32,7 +32,7 @@ impl WatchdogDevice {
     /// `identity` is what the driver calls itself, and is empty if sysfs does not tell.
     pub(crate) fn modules_file(&self, identity: &str) -> String {
         match &self.driver {
-            Some(driver) => format!("{driver}\n"),
+            Some(driver) => format!("# {driver}\n{driver}\n"),
             None if identity.is_empty() => format!("{XEN_DRIVER}\n"),
             None => format!("# {identity}\n{XEN_DRIVER}\n"),
         }
@@ -42,8 +42,8 @@ impl WatchdogDevice {
     /// order in which their drivers are loaded, so that can happen at any boot.
     pub(crate) fn change(&self, identity: &str, modules_file: &str) -> Option<(String, String)> {
         let recorded = modules_file.lines().next()?.trim_start_matches("# ");
-        // Releases up to 0.7 named Xen's driver for a built-in one. That is always the first.
-        if recorded == XEN_DRIVER && self.driver.is_none() {
+        // Releases up to 0.7 named Xen's driver for any whose module they did not know.
+        if modules_file.starts_with(XEN_DRIVER) && self.driver.is_none() {
             return None;
         }
         let present = self.driver.as_deref().unwrap_or(identity);
