@@ -73,14 +73,18 @@ impl Fleet {
         problems
     }
 
-    /// The advice to run the set-up again. That drops a member whose disks have all moved away.
+    /// The advice to run the set-up again. That drops a member that has no disk left.
     fn cluster_setup_advice(&self) -> Advice {
         let setup = self.once_all_answer(OwnCommand::SetupCluster.as_fix());
         let inventories = self.inventories();
         let is_emptied = |host: &&HostName| {
             let mut others = inventories.iter().filter(|it| it.host != **host);
             let mut former = others.clone().flat_map(|it| &it.former_replicas);
-            former.any(|it| it.host.same_host(host)) && !others.any(|it| has_host(&it.peers, host))
+            let has_no_disk = self
+                .inventory_of(host)
+                .is_some_and(|it| it.configured.is_empty());
+            (has_no_disk || former.any(|it| it.host.same_host(host)))
+                && !others.any(|it| has_host(&it.peers, host))
         };
         let reports = self.cluster_reports().into_iter();
         match reports.flat_map(|(_, it)| &it.members).find(is_emptied) {
