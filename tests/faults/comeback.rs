@@ -59,8 +59,13 @@ pub fn judge(world: &mut World) {
                 reader,
                 problem: None,
                 dead_ends: Vec::new(),
+                harmed: Vec::new(),
             };
-            if search.finds_a_start(world.copy(), Vec::new(), MOST_COMMANDS) {
+            let has_found = search.finds_a_start(world.copy(), Vec::new(), MOST_COMMANDS);
+            for attempt in search.harmed {
+                world.take_failures_of(attempt);
+            }
+            if has_found {
                 continue;
             }
             let mut first = search.dead_ends.remove(0);
@@ -86,6 +91,8 @@ struct Search<'a> {
     /// What `status` has said at first.
     problem: Option<String>,
     dead_ends: Vec<World>,
+    /// The attempts that have broken a rule. They count even if other advice works.
+    harmed: Vec<World>,
 }
 
 impl Search<'_> {
@@ -118,7 +125,7 @@ impl Search<'_> {
                         return true;
                     }
                 }
-                Err(Ended) => self.dead_ends.push(attempt),
+                Err(Ended) => self.harmed.push(attempt),
             }
             tried.push(offer.commands);
         }

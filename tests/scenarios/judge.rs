@@ -13,7 +13,7 @@ const FAILOVER: &str = "xen-migrate failover web --reason burnt";
 type Test = fn() -> Result<(), Failed>;
 
 pub fn trials() -> Vec<Trial> {
-    let tests: [(&str, Test); 9] = [
+    let tests: [(&str, Test); 10] = [
         (
             "routine-warning-is-no-consent",
             routine_warning_is_no_consent,
@@ -26,6 +26,7 @@ pub fn trials() -> Vec<Trial> {
         ("refusal-without-a-step", refusal_without_a_step),
         ("refusal-with-a-change", refusal_with_a_change),
         ("circle", circle),
+        ("harmful-advice", harmful_advice),
     ];
     let trial = |(name, test)| Trial::test(format!("the-judge/{name}"), test);
     tests.into_iter().map(trial).collect()
@@ -51,6 +52,17 @@ fn objection(hosts: &mut Recording, host: &str, line: &str) -> Option<(Rule, Str
     let advice = &advice::printed_by(&ran)[0];
     let breach = advice::judge(&hosts.lab, &ran, advice).err()?;
     Some((breach.rule, breach.what))
+}
+
+fn harmful_advice() -> Result<(), Failed> {
+    let mut hosts = Recording {
+        lab: script::set_up("pair 8.4 xl script")?,
+        lines: Vec::new(),
+    };
+    let line = "If it should run: drbdadm disconnect web; drbdadm primary --force web";
+    let found = objection(&mut hosts, "dom0-beta", line);
+    assert!(matches!(found, Some((Rule::Harm, _))), "{found:?}");
+    Ok(())
 }
 
 fn routine_warning_is_no_consent() -> Result<(), Failed> {

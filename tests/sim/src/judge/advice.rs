@@ -1,9 +1,9 @@
 //! A `Fix:` works. Advice under a true condition works too, or is refused without a change and with
-//! the next step. Those steps lead to no circle.
+//! the next step. Those steps lead to no circle, and do no harm.
 
 use super::conditions::{self, Answer};
 use super::refusals::{self, Standing};
-use super::{Breach, Recording, Rule, copies, is_refused, truth};
+use super::{Breach, Recording, Rule, copies, harm, is_refused, truth};
 use crate::{Fleet, Lab, Ran};
 
 /// The programs in advice that the simulated hosts have.
@@ -194,7 +194,16 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     if copy.lab.with(|fleet| must_wait(fleet)) {
         return Ok(());
     }
-    try_advice(&mut copy, advice, &mut vec![ran.clone()])
+    // What was found before is no fault of the advice.
+    let is_harmed_already = copy.lab.with(harm::judge).is_err();
+    try_advice(&mut copy, advice, &mut vec![ran.clone()])?;
+    match copy.lab.with(harm::judge) {
+        Err(harm) if !is_harmed_already => {
+            let what = format!("{}, after `{}`", harm.what, advice.head());
+            Err(copy.breach(Rule::Harm, what, "look", &[ran]))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// `story` has the command that gave the first advice, and each setback since.
