@@ -46,7 +46,7 @@ fn main() {
     }
     let share = share(&arguments);
     for cell in cells {
-        if cell::number_of(&cell.name) % share == 0 {
+        if cell::number_of(&cell.name).is_multiple_of(share) {
             trials.push(Trial::test(cell.name.clone(), move || test(&cell)));
         }
     }
