@@ -11,7 +11,7 @@ use super::plan::only_disk_called;
 use super::relocate::drop_old_peer;
 use super::removal::Removal;
 use super::space::check_pool;
-use super::survey::{HostDisks, Survey};
+use super::survey::{HostDisks, Survey, busy_domu};
 use super::volume::{LvmVolume, VolumeName};
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
@@ -172,7 +172,7 @@ fn the_old_peer_is_not_dropped_while_it_is_connected() {
 
 #[test]
 fn a_home_does_not_leave_during_a_migration() {
-    let can_part = |state| {
+    let is_refused_as_busy = |state| {
         let (job, mut survey) = (rebuild_on_beta(), pair());
         let (web, beta) = (&job.domus[0], host("beta").host);
         survey.hosts[1].domus = Some(Default::default());
@@ -186,10 +186,11 @@ fn a_home_does_not_leave_during_a_migration() {
             is_cleanup: false,
             accepts_old_data: false,
         };
-        check_can_part(&job, &relocation, &survey).is_ok()
+        check_can_part(&job, &relocation, &survey)
+            == Err(busy_domu(web, &relocation.from.host).into())
     };
-    assert!(can_part(MigrationState::Away));
-    assert!(!can_part(MigrationState::Leaving));
+    assert!(is_refused_as_busy(MigrationState::Leaving));
+    assert!(!is_refused_as_busy(MigrationState::Away));
 }
 
 #[test]
