@@ -148,7 +148,7 @@ fn unpausing_fails_at_the_target() {
     lab.perform(&Action::Arm(Quirk::NoUnpause("pvh1".into())), None);
     let ran = migrate(&lab);
     assert_eq!(ran.code, 1);
-    assert!(ran.err.contains("Target reports startup failure (status code 3).\nmigration sender: Trying to resume at our end.\nmigration sender: Resumed OK.\nMigration failed due to problems at target.\n"), "{}", ran.err);
+    assert!(ran.err.contains("Target reports startup failure (status code 3).\nmigration target: Failure, destroying our copy.\nmigration target: Cleanup OK, granting sender permission to resume.\nmigration sender: Trying to resume at our end.\nmigration sender: Resumed OK.\nMigration failed due to problems at target.\n"), "{}", ran.err);
     assert_eq!(
         (names(&lab, A), names(&lab, B)),
         (vec!["pvh1 -b----".to_string()], vec![])
