@@ -50,9 +50,9 @@ pub(crate) fn begin(system: &dyn System, until: Moment, reason: &str) -> io::Res
     system.replace(Path::new(PATH), format!("{until} {reason}\n").as_bytes())
 }
 
-/// Ends the maintenance. An empty file means the same as none.
+/// Ends the maintenance. Removing the file also works on a full disk.
 pub(crate) fn end(system: &dyn System) -> io::Result<()> {
-    system.replace(Path::new(PATH), b"")
+    system.remove(Path::new(PATH))
 }
 
 /// Why no domU may migrate here, and `xen-drbd-auto` starts none: this host shuts down or is in
