@@ -6,6 +6,7 @@ use crate::recovery::{self, STATUS};
 use crate::tasks::{Step, Task};
 use crate::world::{Failure, World};
 use crate::{comeback, prefixes, steps};
+use sim::Ran;
 use sim::driver::{Driver, Ended, Host, operator, services};
 use sim::judge::{advice, alarms, copies, truth};
 use sim::model::{Millis, Resource};
@@ -117,12 +118,12 @@ impl Cell {
         world.remark("The repair");
         self.fault.repair(world, task, &were_on)?;
         let mut is_ok = recovery::put_in_order(world)?;
-        let mut is_finished = true;
+        let mut is_refused = false;
         if left.len() > usize::from(is_midway) || is_midway && !is_ok {
-            is_finished = finish(world, left, is_midway, is_ok)?;
+            is_refused = !finish(world, left, is_midway, is_ok)?;
             is_ok = recovery::put_in_order(world)?;
         }
-        judge_the_end(world, is_finished && !is_ok)
+        judge_the_end(world, !is_refused && !is_ok)
     }
 
     /// Returns the hosts that were on.
@@ -271,15 +272,20 @@ fn finish(
     }
     for step in steps {
         steps::wait_for_resyncs(world)?;
-        if steps::perform_all(world, &step.lines)?.is_some() {
-            return Ok(false);
+        if let Some(ran) = steps::perform_all(world, &step.lines)? {
+            return Ok(has_failed(&ran));
         }
     }
     Ok(true)
 }
 
-/// Each guest works, unless no copy of it is left. `owes_ok`: the task is finished, and the operator
-/// has not seen OK.
+/// Whether one of our commands has begun its work and not ended it, which is no refusal.
+fn has_failed(ran: &Ran) -> bool {
+    ran.command.starts_with("xen-migrate") && matches!(ran.code, 1 | 5)
+}
+
+/// Each guest works, unless no copy of it is left. `owes_ok`: no step was refused, and the
+/// operator has not seen OK.
 fn judge_the_end(world: &mut World, owes_ok: bool) -> Result<(), Ended> {
     world.note(alarms::judge(&world.hosts.lab));
     let mut lost = world.truth(|fleet| Vec::from_iter(fleet.guests.keys().cloned()));

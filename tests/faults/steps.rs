@@ -74,7 +74,7 @@ pub fn perform(world: &mut World, line: &'static str) -> Result<Option<Ran>, End
         ["copy", host, path, "to", other] => write(world, other, path, &read(world, host, path))?,
         _ => match line.split_once("$ ") {
             Some((place, command)) => return type_in(world, place, command),
-            None => world.play(line)?,
+            None => world.play(with_addresses(world, line))?,
         },
     }
     Ok(None)

@@ -41,6 +41,7 @@ impl Task {
     pub fn fits(&self, layout: &Layout) -> bool {
         let keeps = |limit: &&str| match *limit {
             "a pair" => layout.shape == Shape::Pair,
+            "a chain" => layout.shape == Shape::Chain,
             "two replicas" => !layout.has_three_replicas(),
             "three replicas" => layout.has_three_replicas(),
             "without a cluster" => layout.cluster.is_none(),
