@@ -53,7 +53,7 @@ Examples:
   xen-migrate stop web             shut it down, and keep it off
   xen-migrate history              who moved what, and when
   xen-migrate recover              after an interrupted migration
-  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'
+  xen-migrate failover dom0-beta   when that host is dead
 
 After setup ALL, a command for named domUs can be typed on any host.
 
@@ -67,42 +67,43 @@ Exit codes:
   6 partly failed";
 
 const FAILOVER_HELP: &str = "\
-With ALL --fleet, every surviving host starts its share of the dead one's domUs.
+With a HOST, every surviving host starts its share of that host's domUs, and
+stalled domUs go on. You are asked for the reason, and whether HOST is off. Old
+data is named before that question. HOST then counts as dead until it answers.
+If only its disks have failed, HOST may stay on, and does not count as dead.
 
-Works at the domU's home and on its standby. Every host that could run it is
-asked first. Refused while one of them has it, while DRBD sees a Primary, and
-while its host still responds on the network: power that one off, and repeat.
-At a terminal it asks whether the host is switched off.
-If only the disk of that host has failed, it may stay on, and nothing is asked.
+With a DOMU, it starts on this host: its home or its standby.
+
+Refused while any host has the domU, while DRBD sees a Primary, and while the
+dead host responds on the network: switch that one off, and repeat.
 Writes made on the dead host after the link was lost will be lost.
-The host then counts as dead until it answers: domUs start here without it.
-ALL also lets stalled domUs go on, and tells the cluster.
 
 Examples:
-  xen-migrate failover web --reason 'dom0-beta: unplugged' --dry-run
-  xen-migrate failover web --reason 'dom0-beta: unplugged'
-  xen-migrate failover ALL --host dom0-beta --fleet --reason 'burnt'
-  xen-migrate failover ALL --host dom0-beta --fleet --power-off";
+  xen-migrate failover dom0-beta
+  xen-migrate failover dom0-beta --dry-run
+  xen-migrate failover dom0-beta --power-off
+  xen-migrate failover dom0-beta --reason 'burnt' --yes
+  xen-migrate failover web --reason 'dom0-beta: unplugged'";
 
 #[derive(Debug, Clone, Args)]
 pub struct FailoverArgs {
-    /// A domU; or ALL, with --host: all domUs of a dead host
-    #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
+    /// The dead host, or one domU
+    #[arg(value_name = "HOST|DOMU", value_parser = migrate::all_or_domu)]
     pub which: DomuArgument,
     /// How you verified that its host is down (logged)
-    #[arg(long, value_name = "TEXT", required_unless_present_any = ["not_dead", "power_off"])]
+    #[arg(long, value_name = "TEXT")]
     #[arg(default_value = "", hide_default_value = true)]
     pub reason: String,
-    /// The dead host, with ALL
-    #[arg(long, value_name = "HOST", value_parser = host)]
+    /// After ALL, the older form: start the domUs of this dead host, only here
+    #[arg(long, value_name = "HOST", value_parser = host, hide_short_help = true)]
     pub host: Option<HostName>,
     /// With ALL: on all surviving hosts
-    #[arg(long, conflicts_with_all = ["share", "only_declare"])]
+    #[arg(long, conflicts_with_all = ["share", "only_declare"], hide_short_help = true)]
     pub fleet: bool,
-    /// With ALL: first switch the host off (power-tab.txt)
+    /// With HOST: first switch the host off (power-tab.txt)
     #[arg(long, conflicts_with_all = ["share", "only_declare", "on", "not_dead"])]
     pub power_off: bool,
-    /// With ALL: leave this domU out; may be repeated
+    /// With HOST: leave this domU out; may be repeated
     #[arg(long, value_name = "DOMU", value_parser = domu)]
     pub except: Vec<DomuName>,
     /// Do not ask whether the host is switched off
@@ -114,10 +115,10 @@ pub struct FailoverArgs {
     /// Show what would be done and what would be lost
     #[arg(long)]
     pub dry_run: bool,
-    /// With ALL: also start the domUs whose data here may be old
-    #[arg(long, hide_short_help = true)]
+    /// With HOST: also start the domUs whose data may be old
+    #[arg(long)]
     pub accept_old_data: bool,
-    /// With ALL: take back that the host is dead, and start nothing
+    /// With HOST: take back that the host is dead, and start nothing
     #[arg(long, conflicts_with_all = ["dry_run", "except", "dead", "accept_old_data"])]
     pub not_dead: bool,
     /// Print the result for each domU as JSON; needs --yes or --dry-run
@@ -127,6 +128,9 @@ pub struct FailoverArgs {
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,
+    /// The host is up and only its disks have failed: call no host dead
+    #[arg(long, hide = true, conflicts_with_all = ["accept_old_data", "power_off", "unattended", "fleet", "only_declare", "only_prepare"])]
+    pub failed_disks: bool,
     /// Start it after the failover of this domU has ended: the order of ALL
     #[arg(long, hide = true, value_name = "DOMU", value_parser = domu)]
     pub after: Vec<DomuName>,

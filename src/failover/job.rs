@@ -18,7 +18,10 @@ use crate::msg;
 pub(crate) struct Job {
     pub work: Work,
     pub voucher: Voucher,
+    /// Empty in a dry run without one, and until it is asked for or a switch has given it.
     pub reason: String,
+    /// It is `failover HOST`, which also takes a host that is up and has lost its disks.
+    pub is_by_host_name: bool,
     /// The host of `--host`, and then those of `--dead`. Only for a single domU there may be none.
     pub dead: Vec<HostName>,
     pub except: Vec<DomuName>,
@@ -42,6 +45,8 @@ pub(crate) enum Voucher {
     Switch,
     /// Pacemaker has fenced them, and nobody is there to accept a risk.
     Cluster,
+    /// No host is dead. That of `--host` is up, and its disks have failed.
+    Nobody,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +62,7 @@ pub(crate) enum Work {
     DomuOfPacemaker(DomuName),
     /// `failover ALL`.
     AllHere,
-    /// `failover ALL --fleet`.
+    /// `failover HOST`, or `failover ALL --fleet`.
     AllInFleet,
     /// A survivor's part of that. It is passed on if it is for another host.
     Part { part: Part, on: Option<HostName> },
@@ -86,10 +91,25 @@ pub(crate) enum Reader {
 }
 
 impl Job {
-    /// Refuses options that do not go together.
-    pub(super) fn from_args(args: &FailoverArgs) -> CommandResult<Job> {
-        if !args.not_dead {
-            check_reason(args)?;
+    /// Refuses options that do not go together. `named_host` stands in the place of a domU.
+    pub(super) fn from_args(
+        context: Context<'_>,
+        args: &FailoverArgs,
+        named_host: Option<HostName>,
+    ) -> CommandResult<Job> {
+        let work = match named_host {
+            Some(_) if args.not_dead => Work::TakeBack,
+            Some(_) => Work::AllInFleet,
+            None => work_of(args)?,
+        };
+        let needs_reason = !args.not_dead && !args.power_off && !args.dry_run;
+        let reason = args.reason.trim();
+        if !reason.is_empty() || (needs_reason && work != Work::AllInFleet) {
+            check_reason(reason)?;
+        } else if needs_reason && (args.json || !context.console.is_interactive()) {
+            return Err(usage(msg!(
+                "A failover needs a reason. Without a terminal, add: --reason '...'"
+            )));
         }
         if args.json && !args.yes && !args.dry_run {
             return Err(usage(msg!(
@@ -97,14 +117,22 @@ impl Job {
             )));
         }
         Ok(Job {
-            work: work_of(args)?,
+            work,
             voucher: match (args.unattended, args.power_off) {
+                _ if args.failed_disks => Voucher::Nobody,
                 (true, _) => Voucher::Cluster,
                 (_, true) => Voucher::Switch,
                 _ => Voucher::Person,
             },
-            reason: args.reason.trim().to_string(),
-            dead: unique(args.host.iter().chain(&args.dead).cloned()),
+            reason: reason.to_string(),
+            is_by_host_name: named_host.is_some(),
+            dead: unique(
+                named_host
+                    .iter()
+                    .chain(&args.host)
+                    .chain(&args.dead)
+                    .cloned(),
+            ),
             except: args.except.clone(),
             is_confirmed: args.yes,
             is_dry_run: args.dry_run,
@@ -125,6 +153,7 @@ impl Job {
             work,
             voucher: Voucher::Cluster,
             reason: reason.to_string(),
+            is_by_host_name: false,
             dead: fenced,
             except: Vec::new(),
             is_confirmed: true,
@@ -138,6 +167,23 @@ impl Job {
             },
             reader: Reader::Person,
         }
+    }
+
+    /// The job with its reason. A person who has given none is asked this question.
+    pub(super) fn with_reason(
+        &self,
+        context: Context<'_>,
+        question: &Message,
+    ) -> CommandResult<Job> {
+        let mut job = self.clone();
+        if job.reason.is_empty() && !job.is_dry_run {
+            job.reason = context.console.ask(question).unwrap_or_default();
+            if job.reason.is_empty() {
+                return Err(Failure::new(Exit::Refused, msg!("No changes made.")));
+            }
+            check_reason(&job.reason)?;
+        }
+        Ok(job)
     }
 
     /// The job of a process that does some of this one's work.
@@ -168,7 +214,7 @@ impl Job {
     pub(super) fn failed_hosts(&self) -> &[HostName] {
         match self.voucher {
             Voucher::Cluster => &self.dead[..1],
-            Voucher::Person | Voucher::Switch => &self.dead,
+            Voucher::Person | Voucher::Switch | Voucher::Nobody => &self.dead,
         }
     }
 
@@ -223,7 +269,11 @@ impl Job {
             words.extend(["ALL".to_string(), format!("--host={}", self.host())]);
             words.extend(self.except.iter().map(|domu| format!("--except={domu}")));
         }
-        words.push(format!("--reason={}", self.reason));
+        // Older releases want a reason for a dry run too.
+        words.push(match self.reason.as_str() {
+            "" => "--reason=dry run".to_string(),
+            reason => format!("--reason={reason}"),
+        });
         words.extend(self.also_dead().iter().map(|host| format!("--dead={host}")));
         words.extend(
             self.denied_by
@@ -248,6 +298,7 @@ impl Job {
         for (flag, is_set) in [
             ("--yes", self.is_confirmed),
             ("--accept-old-data", self.accepts_old_data),
+            ("--failed-disks", self.voucher == Voucher::Nobody),
             ("--unattended", self.is_unattended()),
             ("--dry-run", self.is_dry_run),
             ("--verbose", self.verbosity.verbose),
@@ -266,9 +317,8 @@ fn usage(text: Message) -> Failure {
     Failure::new(Exit::Usage, text)
 }
 
-fn check_reason(args: &FailoverArgs) -> CommandResult<()> {
-    match args.reason.trim() {
-        "" if args.power_off => Ok(()),
+fn check_reason(reason: &str) -> CommandResult<()> {
+    match reason {
         "" => Err(usage(msg!(
             "--reason: say in a few words how you know that its host is dead"
         ))),
@@ -282,17 +332,26 @@ fn check_reason(args: &FailoverArgs) -> CommandResult<()> {
     }
 }
 
+fn goes_with_host(option: &str) -> Failure {
+    usage(msg!(
+        "{} goes with the name of a host that is known here",
+        option
+    ))
+}
+
 fn work_of(args: &FailoverArgs) -> CommandResult<Work> {
     match (&args.which, &args.host) {
         (DomuArgument::All, Some(_)) => Ok(work_for_host(args)),
-        _ if args.not_dead => Err(usage(msg!("--not-dead goes with: ALL --host HOST"))),
-        (DomuArgument::All, None) => Err(usage(msg!("which host is dead? Add: --host HOST"))),
+        _ if args.not_dead => Err(goes_with_host("--not-dead")),
+        (DomuArgument::All, None) => {
+            Err(usage(msg!("which host is dead? Name it in place of ALL.")))
+        }
         (_, Some(host)) => {
             Err(usage(msg!("--host goes with ALL")).with_advice(Advice::failover_all_if_dead(host)))
         }
-        _ if !args.except.is_empty() => Err(usage(msg!("--except goes with ALL"))),
-        _ if args.fleet => Err(usage(msg!("--fleet goes with ALL"))),
-        _ if args.power_off => Err(usage(msg!("--power-off goes with ALL"))),
+        _ if !args.except.is_empty() => Err(goes_with_host("--except")),
+        _ if args.fleet => Err(goes_with_host("--fleet")),
+        _ if args.power_off => Err(goes_with_host("--power-off")),
         (DomuArgument::Domu(domu), None) if args.only_up_to_date => Ok(Work::DomuOfAll {
             domu: domu.clone(),
             after: args.after.clone(),

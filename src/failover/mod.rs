@@ -1,9 +1,9 @@
-//! `xen-migrate failover DOMU --reason TEXT`: starts the domU here after the operator has confirmed
-//! that its host is dead. `xen-drbd-auto force-start` is its older name.
+//! `xen-migrate failover HOST|DOMU`: starts domUs after the operator has confirmed that their host
+//! is dead. `xen-drbd-auto force-start` is its older name.
 //!
 //! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
 //! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.
-//! `fleet_wide/` has all survivors do that side by side.
+//! For `failover HOST`, `fleet_wide/` has all survivors do that side by side.
 //!
 //! Every form takes a [`Job`], and adds to a [`FailoverResult`]. It fails only if it ends early.
 
@@ -13,6 +13,7 @@ mod cluster_checks;
 mod declare;
 mod facts;
 mod fleet_wide;
+mod host_or_domu;
 mod job;
 mod one;
 mod overlooked;
@@ -50,7 +51,8 @@ use job::{Job, Reader, Voucher, Work};
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| {
-        run_command(context, &Job::from_args(args)?)
+        let named_host = host_or_domu::named_host(context, args);
+        run_command(context, &Job::from_args(context, args, named_host)?)
     })
 }
 

@@ -1,10 +1,9 @@
-//! `failover ALL --power-off`: switches the dead hosts off, so that a switch's word takes the place
+//! `failover HOST --power-off`: switches the dead hosts off, so that a switch's word takes the place
 //! of the operator's.
 //!
 //! The failover that follows is the usual one. It still probes the hosts before each start.
 
-use super::run_for_host;
-use super::tell_cluster;
+use super::{report, run_for_host, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::fleet::Fleet;
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
@@ -93,13 +92,7 @@ pub(super) fn run(
     if job.is_dry_run {
         return dry_run(context, job, &fleet, &victims, result);
     }
-    if !job.is_confirmed {
-        let hosts = join(&all_dead, ", ");
-        context.confirm(&msg!(
-            "Switch {} off, and start its domUs elsewhere? [y/N]",
-            hosts
-        ))?;
-    }
+    let job = &confirm(context, job, &fleet)?;
     // The cluster finds the switch off too, and may be quicker to start the domUs.
     tell_cluster::keep_excepted_off(context.system, job, &fleet)?;
 
@@ -128,6 +121,32 @@ pub(super) fn run(
         }
     }
     Ok(())
+}
+
+/// Asks the one question. The job that is returned has the consent to old data, if that was asked.
+fn confirm(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<Job> {
+    let mut job = job.clone();
+    if job.is_confirmed {
+        return Ok(job);
+    }
+    let mut on_old_data = Vec::new();
+    for domu in fleet.domus() {
+        if domu.needs_consent(&job.dead) && !job.except.contains(&domu.name) {
+            on_old_data.push(domu.name);
+        }
+    }
+    report::warn_of_old_data(context, &job, &on_old_data);
+    let hosts = join(&job.dead, ", ");
+    context.confirm(&if on_old_data.is_empty() {
+        msg!("Switch {} off, and start its domUs elsewhere? [y/N]", hosts)
+    } else {
+        msg!(
+            "Switch {} off, and start its domUs elsewhere, even on old data? [y/N]",
+            hosts
+        )
+    })?;
+    job.accepts_old_data |= !on_old_data.is_empty();
+    Ok(job)
 }
 
 /// The options of the failover that follows. The one question has covered it.

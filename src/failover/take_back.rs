@@ -1,4 +1,4 @@
-//! `failover ALL --host HOST --not-dead`: takes back the declaration that a host is dead.
+//! `failover HOST --not-dead`: takes back the declaration that a host is dead.
 
 use super::tell_cluster;
 use crate::core::words::command::OwnCommand;
@@ -81,7 +81,9 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             other.host,
             why_not_ended
         );
-        let advice = OwnCommand::NotDead(host).as_fix().on(&other.host);
+        let advice = OwnCommand::NotDeadInAnyRelease(host)
+            .as_fix()
+            .on(&other.host);
         let indent = 2;
         context
             .console

@@ -71,7 +71,7 @@ pub(crate) fn refuse_host_as_domu(
 ) -> Result<(), Failure> {
     match as_host(host_state, name) {
         Some(host) if !host_state.knows_domu(context.system, name) => {
-            Err(host_instead_of_domu(context, &host))
+            Err(host_instead_of_domu(&host))
         }
         _ => Ok(()),
     }
@@ -86,7 +86,7 @@ pub(crate) fn domu_not_found(
     domu: &DomuName,
 ) -> Failure {
     if let Some(host) = as_host(host_state, domu) {
-        return host_instead_of_domu(context, &host);
+        return host_instead_of_domu(&host);
     }
     if let Some(note) = redirect_to_right_host(context, domu) {
         return Failure::of_note(Exit::Usage, note);
@@ -143,17 +143,8 @@ fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
     hosts.find(|host| *host == name.as_str())?.parse().ok()
 }
 
-/// The failure for a host in the place of a domU. `failover HOST` gets the advice `failover ALL`.
-fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
-    let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
-    let is_failover = context
-        .typed_command
-        .is_some_and(|typed| typed.intent == CommandIntent::Failover);
-    if is_failover {
-        failure.with_advice(Advice::failover_all_if_dead(host))
-    } else {
-        failure
-    }
+fn host_instead_of_domu(host: &HostName) -> Failure {
+    Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host))
 }
 
 /// Says that no domU has this name, and offers a similar name, or else some of the `known` ones.

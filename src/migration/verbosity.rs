@@ -67,6 +67,10 @@ impl Console for VerbosityFilter<'_> {
         self.console.confirm(question)
     }
 
+    fn ask(&self, question: &Message) -> Option<String> {
+        self.console.ask(question)
+    }
+
     fn draw_target(&self) -> ProgressDrawTarget {
         if self.verbosity.quiet {
             ProgressDrawTarget::hidden()

@@ -127,7 +127,13 @@ pub trait Console {
     }
 
     /// Asks a person. `None`: there is no terminal.
-    fn confirm(&self, _question: &Message) -> Option<bool> {
+    fn confirm(&self, question: &Message) -> Option<bool> {
+        // Yes in English or French, whatever the language of the question.
+        Some(["y", "Y", "yes", "o", "O", "oui"].contains(&self.ask(question)?.as_str()))
+    }
+
+    /// Asks a person for a line of text, which is empty after Ctrl-C. `None`: there is no terminal.
+    fn ask(&self, _question: &Message) -> Option<String> {
         None
     }
 }

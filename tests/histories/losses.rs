@@ -101,7 +101,9 @@ impl Losses {
 /// `failover ALL` makes the disks of a stopped domU Primary for a moment, as docs/limits.md says.
 fn has_gone_on_while_stopped(ran: &Ran, domu: &Domu) -> bool {
     let is_named_as = |words: &str| ran.out.contains(&format!("{} {words}", domu.name));
-    ran.command.starts_with("xen-migrate failover ALL")
+    ["xen-migrate failover ALL", "xen-migrate failover dom0-"]
+        .iter()
+        .any(|it| ran.command.starts_with(it))
         && (is_named_as("is stopped at its home") || is_named_as("is not started: stopped by"))
 }
 

@@ -180,10 +180,7 @@ fn type_advice(
         .split("; ")
         .flat_map(|part| part.split(" && "))
     {
-        let mut command = command.replace("'...'", "seen");
-        if command.contains(" failover ALL") || command.ends_with(" rebalance") {
-            command += " --yes";
-        }
+        let command = sim::judge::advice::with_answers(command);
         let line = format!("{}$ {command}", advice.host);
         // Looking at the advice again is the next round.
         if typed.last() == Some(&line) || command.contains(" status") {

@@ -57,7 +57,8 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
         _ => {
             let mut ran = lab.run(host, words);
             // A person has agreed to the failover that gave this advice, and agrees again.
-            let asks = words.contains(&"--fleet") || words.contains(&"disk");
+            let is_for_fleet = words.contains(&"failover") && !words.contains(&"ALL");
+            let asks = is_for_fleet || words.contains(&"disk");
             if asks && ran.err.contains("Without a terminal, add: --yes") {
                 ran = lab.run(host, &[words, &["--yes"]].concat());
             }

@@ -8,7 +8,7 @@
 //!
 //! * `failover DOMU` names the domU, and may start it even from older data, after a warning.
 //! * Any other failover, such as `failover ALL`, needs the newest data. With the operator's
-//!   consent, data that may be the newest will do.
+//!   consent, any usable data will do.
 
 use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
@@ -29,7 +29,7 @@ pub struct LocalFacts {
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
     pub consistent_but_newest_disks: Vec<ResourceName>,
-    /// The operator of `failover ALL` has accepted data that may be the newest, but need not be.
+    /// The operator of `failover ALL` has accepted data that may be old.
     pub accepts_old_data: bool,
 }
 
@@ -42,23 +42,18 @@ pub(super) fn permit<'a>(
         Ok(permit) => permit,
         Err(decision) => return Err(refusal_for(decision, here)),
     };
-    if !is_failover_by_name(permit) {
+    if !is_failover_by_name(permit) && !local.accepts_old_data {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
-        if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
+        if let Some(disk) = disks.find(|disk| !is_newest(disk, local)) {
             return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
         }
     }
     Ok(permit)
 }
 
-/// Whether this is `failover DOMU`, the only failover that may start a domU from older data.
+/// Whether this is `failover DOMU`, which needs no further consent to older data.
 fn is_failover_by_name(permit: &Permit) -> bool {
     permit.cause() == StartCause::Failover
-}
-
-/// Whether a failover that does not name the domU, such as `failover ALL`, may use this disk.
-fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    is_newest(disk, local) || (local.accepts_old_data && may_be_newest(disk))
 }
 
 /// Whether the disk here has the newest data, as far as this host can tell.

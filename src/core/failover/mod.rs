@@ -34,7 +34,7 @@ pub use local_domains::LocalDomains;
 pub(crate) use local_domains::{advice_if_dead, check_local_domains};
 pub(crate) use refusal::FailoverRefusal;
 
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
 use crate::core::stored::status_file::MigrationState;
@@ -165,11 +165,15 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
     let Some(home) = here.home().filter(|home| fleet.has_answered(home)) else {
         return Ok(());
     };
-    // The domU is visiting this host, and its home has the config, but no usable disks. If it is
-    // started here, it is still visiting, so neither state file needs a correction.
-    let lacks_only_disks = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
-    if here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(lacks_only_disks)
-    {
+    // Its home has the config, but no usable disks. A visitor that is started here is still
+    // visiting, so neither state file needs a correction. Beside a failed disk any host will do.
+    let cannot_start_it = |on: &DomuOnHost<'_>| {
+        let has_failed_disk = on.disks.iter().any(DiskOnHost::has_failed);
+        on.has_config
+            && !on.can_start()
+            && (has_failed_disk || here.has_state(MigrationState::Visiting))
+    };
+    if facts.domu.on(home).is_some_and(cannot_start_it) {
         return Ok(());
     }
     // A migration is in flight between this host and one that has not answered. Only this host can

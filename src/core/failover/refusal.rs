@@ -28,8 +28,7 @@ pub enum FailoverRefusal {
         /// The peer's name for the message, which need not be a host name.
         peer: String,
     },
-    /// The data here may be old. `failover DOMU` accepts that. `--accept-old-data` does too, but
-    /// only for a disk that is UpToDate or Consistent.
+    /// The data here may be old. `failover DOMU` accepts that, and so does `--accept-old-data`.
     DataMayBeOld(ResourceName),
     /// DRBD has changed while the other hosts were asked.
     DrbdChanged,

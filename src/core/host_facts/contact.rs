@@ -57,6 +57,8 @@ pub(crate) enum Ability {
     /// It runs these when they are passed to it: `status`, `recover` and `restart` for named domUs,
     /// and `history` and `check` for all.
     MorePassedCommands,
+    /// It can do its part of `failover HOST` on Outdated disks, and beside failed ones.
+    FailoverByHostName,
     /// Its inventory leaves out Xen's service domains.
     OmitsServiceDomains,
 }
@@ -113,6 +115,7 @@ impl Release {
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
+            Ability::FailoverByHostName => Release::Current,
             Ability::FailoverResults | Ability::MorePassedCommands => Release::V0_6,
             Ability::OmitsServiceDomains => Release::Current,
         };

@@ -94,13 +94,16 @@ pub(crate) enum OwnCommand<'a> {
         /// Further hosts, to name with `--dead`.
         dead: &'a [HostName],
         except: &'a [DomuName],
-        /// On all survivors.
+        /// On all survivors, as `failover HOST`. Otherwise only where it is typed, in words that
+        /// every release understands.
         fleet: bool,
         reason: Option<&'a str>,
     },
     /// The whole failover of a dead host that has a switch.
     FailoverByPower(&'a HostName),
     NotDead(&'a HostName),
+    /// The same for a host whose release may lack `failover HOST`.
+    NotDeadInAnyRelease(&'a HostName),
     Power(&'a HostName),
     PowerOn(&'a HostName),
 
@@ -109,7 +112,7 @@ pub(crate) enum OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
-    /// The whole failover of a dead host, with the placeholder as its reason.
+    /// The whole failover of a dead host. It asks for its reason.
     pub(crate) fn failover_fleet(host: &'a HostName) -> OwnCommand<'a> {
         OwnCommand::FailoverAll {
             host,
@@ -194,19 +197,17 @@ impl fmt::Display for OwnCommand<'_> {
                 fleet,
                 reason,
             } => {
-                write!(f, "xen-migrate failover ALL --host {host}")?;
-                if *fleet {
-                    f.write_str(" --fleet")?;
-                }
+                let form = if *fleet { "" } else { "ALL --host " };
+                write!(f, "xen-migrate failover {form}{host}")?;
                 write_each(f, "--dead", dead)?;
                 write_each(f, "--except", except)?;
+                if *fleet && reason.is_none() {
+                    return Ok(());
+                }
                 write_reason(f, *reason)
             }
             OwnCommand::FailoverByPower(host) => {
-                write!(
-                    f,
-                    "xen-migrate failover ALL --host {host} --fleet --power-off"
-                )
+                write!(f, "xen-migrate failover {host} --power-off")
             }
             OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
             OwnCommand::BeginClusterMaintenance => {
@@ -219,7 +220,8 @@ impl fmt::Display for OwnCommand<'_> {
                 write!(f, "xen-migrate maintenance --cluster --end")
             }
             OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
-            OwnCommand::NotDead(host) => {
+            OwnCommand::NotDead(host) => write!(f, "xen-migrate failover {host} --not-dead"),
+            OwnCommand::NotDeadInAnyRelease(host) => {
                 write!(f, "xen-migrate failover ALL --host {host} --not-dead")
             }
         }

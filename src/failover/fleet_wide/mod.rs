@@ -1,4 +1,4 @@
-//! `failover ALL --host HOST --fleet`: the failover of a dead host on all survivors.
+//! `failover HOST`, or `failover ALL --host HOST --fleet`: the failover on all survivors.
 //!
 //! 1. Ask all hosts, have each probe the dead ones, and make one plan. Ask one question.
 //! 2. The survivors end their stalls, and then start their shares side by side ([`parts`]).
@@ -9,6 +9,7 @@
 //! This host keeps nothing about the failover, and its plan permits nothing: each start passes the
 //! gate and the probes of its own host. So the command can be repeated on any host at any time.
 
+mod failed_disks;
 mod output;
 mod parts;
 
@@ -42,7 +43,12 @@ pub(super) fn run(
     result: &mut FailoverResult,
 ) -> CommandResult<()> {
     let here = inventory_with_capacity(context, &whole_host::inspect_with_copies(context)?)?;
-    let (job, fleet) = &ask::survey(context, job, here)?;
+    let (job, fleet) = &ask::ask_for_job(context, job, here)?;
+    let on_failed_disks = failed_disks::down_domus(job, fleet);
+    if !on_failed_disks.is_empty() {
+        return failed_disks::run(context, job, fleet, on_failed_disks, result);
+    }
+    ask::check_are_lost(context, job, fleet)?;
     let selection = select::select_orphans(context, job, fleet)?;
     report::report_findings(context, job, &selection, result);
 
@@ -52,10 +58,10 @@ pub(super) fn run(
         tried: &[],
     };
     let plan = fleet.plan_failover(&fleet.domus_named(&wanted), &job.dead, limits);
-    let on_old_data = domus_on_uncertain_data(&selection, &plan);
+    let on_old_data = domus_on_old_data(&selection, &plan);
     let to_declare = hosts_to_declare_on(&selection);
     output::print_plan(context, job, &selection, &plan, &on_old_data, result);
-    confirm(context, job, &plan, &to_declare)?;
+    let job = &confirm(context, job, &plan, &on_old_data, &to_declare)?;
 
     // The workers ask no question, so they get the operator's consent as an option.
     let consented = Job {
@@ -108,8 +114,8 @@ fn inventory_with_capacity(
     Ok(here)
 }
 
-/// The planned domUs of which DRBD cannot tell whether their data is the newest.
-fn domus_on_uncertain_data(selection: &OrphanSelection<'_>, plan: &RoomPlan) -> Vec<DomuName> {
+/// The planned domUs whose data may be old.
+fn domus_on_old_data(selection: &OrphanSelection<'_>, plan: &RoomPlan) -> Vec<DomuName> {
     let wanted = domus_of(plan);
     let orphans = selection.orphans.to_start.iter();
     orphans
@@ -139,26 +145,35 @@ fn hosts_to_declare_on<'a>(selection: &OrphanSelection<'a>) -> Vec<&'a HostName>
     hosts
 }
 
-/// Asks the one question, if there is anything to do.
+/// Asks for the reason and the consent, if there is anything to do. Returns the job with that reason.
 fn confirm(
     context: Context<'_>,
     job: &Job,
     plan: &RoomPlan,
+    on_old_data: &[DomuName],
     to_declare: &[&HostName],
-) -> CommandResult<()> {
+) -> CommandResult<Job> {
     let dead = join(&job.dead, ", ");
-    if job.is_dry_run || job.is_confirmed {
-        Ok(())
-    } else if !plan.starts.is_empty() {
-        context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
-    } else if !to_declare.is_empty() {
-        context.confirm(&msg!(
-            "Is {} dead, and shall domUs start without it? [y/N]",
-            dead
-        ))
+    let question = if plan.starts.is_empty() && to_declare.is_empty() {
+        return Ok(job.clone());
+    } else if plan.starts.is_empty() {
+        msg!("Is {} dead, and shall domUs start without it? [y/N]", dead)
+    } else if on_old_data.is_empty() {
+        msg!("Is {} dead, and shall they be started? [y/N]", dead)
     } else {
-        Ok(())
+        msg!(
+            "Is {} dead, and shall they be started, even on old data? [y/N]",
+            dead
+        )
+    };
+    let job = job.with_reason(
+        context,
+        &msg!("How do you know that {} is off? (logged)", dead),
+    )?;
+    if !job.is_dry_run && !job.is_confirmed {
+        context.confirm(&question)?;
     }
+    Ok(job)
 }
 
 /// What has come of the starts.
@@ -231,7 +246,11 @@ fn correct_by_sight(domu: &Domu<'_>, result: &mut FailoverResult) {
 }
 
 /// Asks the survivors again. The dead hosts are not waited for: each start probes them itself.
-fn look_again(context: Context<'_>, before: &Fleet, all_dead: &[HostName]) -> CommandResult<Fleet> {
+pub(super) fn look_again(
+    context: Context<'_>,
+    before: &Fleet,
+    all_dead: &[HostName],
+) -> CommandResult<Fleet> {
     let host_state =
         inspect_host(context).map_err(|error| failed(error.message_after_changes()))?;
     let here = inventory_with_capacity(context, &host_state)?;

@@ -146,20 +146,19 @@ pub(super) fn report_not_started(
     report::report_pacemaker_domus(context, job, &selection.pacemaker_orphans, result);
     let again = failover_all_command(job);
 
-    let mut uncertain = Vec::new();
+    let mut left_out = Vec::new();
     for orphan in &orphans.to_start {
-        let is_uncertain = orphan
-            .start_on
-            .as_ref()
-            .is_some_and(|host| orphan.is_uncertain_on(host));
-        if is_uncertain && !on_old_data.contains(&orphan.domu) {
-            uncertain.push(orphan.domu.clone());
+        if orphan.maybe_old_disk_state.is_some()
+            && !on_old_data.contains(&orphan.domu)
+            && fleet.domu(&orphan.domu).needs_consent(&job.dead)
+        {
+            left_out.push(orphan.domu.clone());
         }
     }
-    if !uncertain.is_empty() {
+    if !left_out.is_empty() {
         let text = msg!(
             "Not started, because their data may be old: {}",
-            join(&uncertain, ", ")
+            join(&left_out, ", ")
         );
         let advice = Advice::If(
             msg!("the last writes may be lost"),
@@ -168,7 +167,7 @@ pub(super) fn report_not_started(
         report_not_tried(
             context,
             To::Err,
-            &uncertain,
+            &left_out,
             Note::new(text, [advice]),
             result,
         );
@@ -178,7 +177,7 @@ pub(super) fn report_not_started(
         job,
         fleet,
         orphans,
-        &[on_old_data, &uncertain].concat(),
+        &[on_old_data, &left_out].concat(),
         result,
     );
 

@@ -16,7 +16,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::cluster_checks;
-use crate::failover::job::{Job, Part, Reader, Work};
+use crate::failover::job::{Job, Part, Reader, Voucher, Work};
 use crate::failover::overlooked;
 use crate::failover::views;
 use crate::failover::whole_host::{self, ask, declaration, select, workers};
@@ -92,8 +92,13 @@ fn start_share(
 ) -> CommandResult<()> {
     let system = context.system;
     let us = hostname::host(system)?;
+    let mut job = job.clone();
+    if job.voucher == Voucher::Nobody {
+        job.dead.clear();
+    }
     // Without a person, each start needs a completed fence anyway.
     if !job.is_dry_run
+        && !job.dead.is_empty()
         && !job.is_unattended()
         && let Some(note) = cluster_checks::heard_by_cluster(system, &job.dead)
     {
@@ -105,7 +110,7 @@ fn start_share(
         stalls::end_after_fences(system, &us, &drbd);
     }
     let replicas = &drbd.replicas;
-    result.merge(workers::run_failovers(context, job, &us, replicas, domus));
+    result.merge(workers::run_failovers(context, &job, &us, replicas, domus));
     Ok(())
 }
 
@@ -185,9 +190,13 @@ impl PartRunner<'_> {
         *host == self.fleet.here.host || self.fleet.accepts_commands(host)
     }
 
-    fn is_older(&self, host: &HostName) -> bool {
+    pub(super) fn supports(&self, host: &HostName, ability: Ability) -> bool {
         let inventory = self.fleet.inventory_of(host);
-        inventory.is_none_or(|it| !it.release().supports(Ability::FailoverResults))
+        inventory.is_some_and(|it| it.release().supports(ability))
+    }
+
+    fn is_older(&self, host: &HostName) -> bool {
+        !self.supports(host, Ability::FailoverResults)
     }
 
     fn argv(&self, host: &HostName, part: Part) -> Vec<String> {

@@ -20,7 +20,7 @@ use super::start;
 use super::tell_cluster;
 use super::whole_host;
 use crate::core::autostart::boot_state::StartOutcome;
-use crate::core::failover::{LocalDomains, check_confirmed, check_local_domains};
+use crate::core::failover::{FailoverRefusal, LocalDomains, check_confirmed, check_local_domains};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
@@ -131,6 +131,14 @@ fn attempt_failover(
     // Check its disks and the other hosts.
     let config = find_config(context, &host_state, domu)?;
     let checked = facts::check_failover(context, &host_state, &config, cause, job)?;
+    if job.voucher == Voucher::Nobody && checked.relies_on_dead_hosts() {
+        let silent = checked.plan.dead_hosts.clone();
+        let refusal = match silent.first().cloned() {
+            Some(host) => FailoverRefusal::NotNamedDead { host, silent },
+            None => FailoverRefusal::DrbdChanged,
+        };
+        return Err(refusal.failure(domu, &[]));
+    }
     let queued = queue_place.map(|place| queued_start(context, job, place, &checked));
     if let CheckPass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&checked.plan, confirmed)
@@ -174,7 +182,9 @@ fn attempt_failover(
     // This releases the domU's lock, which `finish_single_failover` takes anew to compare disks.
     drop(session);
     let exit = if cause == StartCause::Failover {
-        finish_single_failover(context, &us, domu, &checked)
+        let exit = finish_single_failover(context, &us, domu, &checked);
+        output::name_others_still_down(context, job, &checked);
+        exit
     } else {
         Exit::Done
     };

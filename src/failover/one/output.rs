@@ -1,13 +1,17 @@
 //! What the failover of one domU asks and tells the operator.
 
+use crate::core::fleet::{DiskOnHost, Orphans};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, local_disks};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
-use crate::failover::by_lists;
 use crate::failover::facts::CheckedFailover;
+use crate::failover::job::{Job, Work};
+use crate::failover::report::commands::failover_all_command;
+use crate::failover::{by_lists, fleet_wide};
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
@@ -93,6 +97,51 @@ pub(super) fn print_success(
     if let Some(reminder) = reminder {
         console.print_message(To::Warning, &reminder);
     }
+}
+
+/// Names the other domUs that the same death, or the failed disks of the same host, keep down.
+pub(super) fn name_others_still_down(
+    context: Context<'_>,
+    job: &Job,
+    checked: &CheckedFailover<'_>,
+) {
+    let started = checked.domu_in_fleet();
+    let lost = if checked.relies_on_dead_hosts() {
+        checked.plan.dead_hosts.clone()
+    } else {
+        let mut hosts = started.hosts.iter();
+        let failed = hosts.find(|on| on.disks.iter().any(DiskOnHost::has_failed));
+        Vec::from_iter(failed.map(|on| on.host.clone()))
+    };
+    if lost.is_empty() || context.should_stop() {
+        return;
+    }
+    let silent = Vec::from_iter(checked.fleet.missing_hosts().map(|(host, _)| host.clone()));
+    let Ok(fleet) = fleet_wide::look_again(context, &checked.fleet, &silent) else {
+        return;
+    };
+    let mut domus = fleet.domus();
+    domus.retain(|domu| domu.name != started.name);
+    let orphans = Orphans::of(&domus, &lost);
+    let on_failed_disks = domus.iter().filter(|it| it.is_down_for_disks_of(&lost[0]));
+    let down = unique(
+        orphans
+            .down_domus()
+            .chain(on_failed_disks.map(|it| &it.name)),
+    );
+    if down.is_empty() {
+        return;
+    }
+    let text = msg!("Still down: {}", join(down, ", "));
+    let command = failover_all_command(&Job {
+        work: Work::AllInFleet,
+        dead: lost,
+        ..job.clone()
+    });
+    let advice = Advice::If(msg!("they should run"), command);
+    context
+        .console
+        .print_with_advice(To::Warning, &text, &[advice], 2);
 }
 
 /// Says that the domU runs here already. Any state entry but that of a visitor is left to

@@ -16,7 +16,7 @@ pub(super) fn failover_advice_if(job: &Job, domu: &DomuName, condition: Message)
 }
 
 /// The failover of one domU, with the options that were typed.
-pub(super) fn failover_command(job: &Job, domu: &DomuName) -> String {
+pub(crate) fn failover_command(job: &Job, domu: &DomuName) -> String {
     // If the operator has typed no `--dead`, the failover of one domU finds the dead host by
     // itself. A failover that has `--dead` adds no host to it but the one that last ran the domU.
     // That need not be the one of `--host`, so this is named too.
@@ -34,7 +34,7 @@ pub(super) fn failover_command(job: &Job, domu: &DomuName) -> String {
     command.to_string()
 }
 
-/// `failover ALL`, with the dead hosts, the `--except` and the reason of the job.
+/// The failover of a whole host, with the dead hosts, the `--except` and the reason of the job.
 pub(crate) fn failover_all_command(job: &Job) -> String {
     let reason = typed_reason(job);
     let command = OwnCommand::FailoverAll {
@@ -68,7 +68,7 @@ pub(crate) fn failover_all_for(job: &Job, fleet: &Fleet, host: &HostName) -> Adv
 /// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be true
 /// after a dry run, or of another host.
 fn typed_reason(job: &Job) -> Option<String> {
-    (job.voucher != Voucher::Switch).then(|| quoted(&job.reason))
+    (job.voucher != Voucher::Switch && !job.reason.is_empty()).then(|| quoted(&job.reason))
 }
 
 /// For a domU that is left down. `None` if no host could start it.

@@ -320,17 +320,20 @@ pub(super) fn print_risks(
     if let Some(text) = quorum_warning(disks) {
         context.console.print_message(To::Err, &text);
     }
-    if !maybe_old.is_empty() {
-        let text = msg!(
-            "WARNING: the data may be older than on {}: {}",
-            dead_names,
-            join(maybe_old, ", ")
-        );
-        context.console.print_message(To::Err, &text);
-        context
-            .console
-            .print_message(To::Err, &dead_host_went_on_warning());
+    warn_of_old_data(context, job, maybe_old);
+}
+
+/// Names the domUs that are about to start on data that may be old, if there are any.
+pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, domus: &[DomuName]) {
+    if domus.is_empty() {
+        return;
     }
+    context.err(msg!(
+        "WARNING: the data may be older than on {}: {}",
+        join(&job.dead, ", "),
+        join(domus, ", ")
+    ));
+    context.err(dead_host_went_on_warning());
 }
 
 /// Warns of further hosts that are absent but not declared dead here, so that starts will wait for
@@ -400,7 +403,7 @@ pub(super) fn print_summary(context: Context<'_>, job: &Job, result: &FailoverRe
         down_count,
         dead
     ));
-    if started > 0 {
+    if started > 0 && job.voucher != Voucher::Nobody {
         context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
     }
 }

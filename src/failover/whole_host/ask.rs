@@ -57,6 +57,17 @@ pub(in crate::failover) fn survey(
     job: &Job,
     here: Inventory,
 ) -> CommandResult<(Job, Fleet)> {
+    let (job, fleet) = ask_for_job(context, job, here)?;
+    check_are_lost(context, &job, &fleet)?;
+    Ok((job, fleet))
+}
+
+/// The first half of [`survey`], which refuses no living host.
+pub(in crate::failover) fn ask_for_job(
+    context: Context<'_>,
+    job: &Job,
+    here: Inventory,
+) -> CommandResult<(Job, Fleet)> {
     let mut job = job.clone();
     let is_part = matches!(job.work, Work::Part { .. });
     let fleet = if job.is_unattended() && !is_part {
@@ -69,19 +80,28 @@ pub(in crate::failover) fn survey(
         };
         fleet::ask(context.system, here, &request, &job.dead)
     };
-    check_are_down(context, &fleet, &job.dead)?;
+    job.denied_by = fleet.hosts_that_deny_the_key();
+    Ok((job, fleet))
+}
+
+/// The second half of [`survey`].
+pub(in crate::failover) fn check_are_lost(
+    context: Context<'_>,
+    job: &Job,
+    fleet: &Fleet,
+) -> CommandResult<()> {
+    check_are_down(context, fleet, &job.dead)?;
     let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
     // A part may come from a peer, whose word counts for nothing here.
-    let must_be_lost = if is_part {
+    let must_be_lost = if matches!(job.work, Work::Part { .. }) {
         !job.is_dry_run
     } else {
         job.voucher != Voucher::Cluster && !is_still_on
     };
     if must_be_lost {
-        cluster_checks::wait_until_lost(context, &fleet, &job.dead)?;
+        cluster_checks::wait_until_lost(context, fleet, &job.dead)?;
     }
-    job.denied_by = fleet.hosts_that_deny_the_key();
-    Ok((job, fleet))
+    Ok(())
 }
 
 /// The one probe of an unattended failover. It is for all hosts that are offline, so that no start

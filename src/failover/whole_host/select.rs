@@ -162,7 +162,7 @@ pub(super) fn orphans_uncertain_on(orphans: &Orphans, host: &HostName) -> Vec<Do
     orphans
         .to_start
         .iter()
-        .filter(|orphan| orphan.is_uncertain_on(host))
+        .filter(|orphan| orphan.needs_consent_on(host))
         .map(|orphan| orphan.domu.clone())
         .collect()
 }

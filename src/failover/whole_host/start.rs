@@ -1,8 +1,8 @@
 //! Chooses the orphans to start on this host, has the operator confirm, and starts them.
 //!
-//! An orphan that can start here is either *ready* or *uncertain*. It is uncertain if DRBD cannot
-//! tell whether its data here is the newest, as after a power failure of all hosts. The ready ones
-//! are always chosen, and the uncertain ones all or none.
+//! An orphan that can start here is either *ready* or *uncertain*. It is uncertain if its data here
+//! may be old, as after a power failure of all hosts or a lost link. The ready ones are
+//! always chosen, and the uncertain ones all or none.
 
 use std::collections::BTreeMap;
 

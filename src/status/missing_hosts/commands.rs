@@ -1,84 +1,149 @@
 //! Chooses the `failover` commands to advise for the orphans of a dead host.
 //!
-//! Each orphan has at most one host to start on, and its data there is of one of three kinds:
-//!
-//! * It has every write. The orphan is **ready** on that host, and `failover ALL` starts it.
-//! * It is **uncertain**: DRBD cannot tell whether it is the newest, as after a power failure of
-//!   all hosts. `failover ALL --accept-old-data` starts such orphans too.
-//! * It is known to lack writes, as on an Outdated disk. Only `failover DOMU` starts that orphan.
+//! `failover HOST` starts them all, and asks about old data. It is advised only if it would start
+//! a domU, end a stall, or spare later starts a wait. Otherwise the obstacle comes first.
 
+use super::MissingHosts;
 use crate::core::fleet::{Orphan, Orphans};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, unique};
+use crate::core::words::names::{HostName, has_host, join, unique};
 use crate::msg;
+use std::slice;
 
-/// The commands that start the orphans. `failover_all` is the usual one.
-pub(super) fn failover_commands(
-    dead: &HostName,
-    orphans: &Orphans,
-    failover_all: Advice,
-) -> Vec<Advice> {
-    // If a domU that may have been running would be skipped, `failover ALL` says what it needs.
-    let skips_running_domu = orphans
-        .skipped
-        .iter()
-        .any(|(_, why)| why.may_have_been_running());
-    if skips_running_domu {
-        return vec![failover_all];
-    }
-    let startable = startable_orphans(orphans);
-    if startable.is_empty() {
-        // Likewise for one that may have been stopped on purpose.
-        return Vec::from_iter((!orphans.maybe_kept_off.is_empty()).then_some(failover_all));
-    }
-    let may_all_lack_writes = startable
-        .iter()
-        .all(|(orphan, _)| orphan.maybe_old_disk_state.is_some());
-    if may_all_lack_writes {
-        return commands_that_accept_lost_writes(dead, orphans, &startable);
-    }
-    // One command is enough: `failover ALL` prints those for the orphans that it leaves.
-    match startable[..] {
-        // That would only print the command for a domU that may have been stopped on purpose.
-        [(only, host)] if orphans.to_start.is_empty() => {
-            vec![Advice::failover_if_dead(dead, &only.domu).on(host)]
+impl MissingHosts<'_> {
+    /// `lacks_config`: a domU was running there of which no survivor has a config.
+    pub(super) fn failover_commands(
+        &self,
+        dead: &HostName,
+        orphans: &Orphans,
+        lacks_config: bool,
+    ) -> Vec<Advice> {
+        let mut to_start: Vec<&Orphan> = orphans.to_start.iter().collect();
+        to_start.retain(|orphan| orphan.start_on.is_some());
+        if !to_start.is_empty() {
+            return self.commands_that_start(dead, &to_start);
         }
-        _ => vec![failover_all],
+        // The first failover makes the missing copies of configs, if it can. For a domU that may
+        // have been stopped on purpose, it prints the command.
+        if (lacks_config && self.is_undeclared(dead)) || !orphans.maybe_kept_off.is_empty() {
+            return vec![self.failover_all(dead)];
+        }
+        let mut advice = commands_for_stopped_at_home(dead, orphans);
+        advice.extend(self.advice_for_next_starts(dead));
+        let is_any_down = lacks_config || orphans.down_domu_count() > orphans.to_start.len();
+        if advice.is_empty()
+            && is_any_down
+            && let Advice::If(is_dead, command) = self.failover_all(dead)
+        {
+            let condition = msg!("{}, and {}", is_dead, msg!("that is resolved"));
+            advice.push(Advice::If(condition, command));
+        }
+        advice
+    }
+
+    /// One command, unless only some of the orphans need the death of a further host.
+    fn commands_that_start(&self, dead: &HostName, orphans: &[&Orphan]) -> Vec<Advice> {
+        let are_all_old = orphans.iter().all(|it| it.maybe_old_disk_state.is_some());
+        let needed: Vec<_> = orphans
+            .iter()
+            .map(|it| self.other_silent_hosts(dead, it))
+            .collect();
+        let silent = unique(needed.iter().flatten().cloned());
+        let mut advice = vec![self.failover_with(dead, &silent, are_all_old)];
+        if !silent.is_empty()
+            && needed.iter().any(Vec::is_empty)
+            && let Advice::If(_, command) = self.failover_all(dead)
+        {
+            advice.push(Advice::If(msg!("only {} is dead", dead), command));
+        }
+        advice
+    }
+
+    /// The further hosts that may be running the orphan, and so have to be dead too.
+    fn other_silent_hosts(&self, dead: &HostName, orphan: &Orphan) -> Vec<HostName> {
+        let domu = self.domus.iter().find(|domu| domu.name == orphan.domu);
+        let there = domu.and_then(|domu| domu.on(orphan.start_on.as_ref()?));
+        let mut hosts = there.map_or(Vec::new(), |it| it.absent_hosts_not_declared_dead());
+        hosts.retain(|host| !host.same_host(dead) && self.fleet.may_be_dead(host));
+        hosts
+    }
+
+    /// Whether a survivor has a disk with the host, and has not seen its failover.
+    fn is_undeclared(&self, dead: &HostName) -> bool {
+        self.fleet.inventories().iter().any(|it| {
+            it.configured.iter().any(|file| file.has_host(dead)) && !it.has_declared_dead(dead)
+        })
+    }
+
+    pub(super) fn failover_all(&self, dead: &HostName) -> Advice {
+        let takes_old_data = false;
+        self.failover_with(dead, &[], takes_old_data)
+    }
+
+    /// The failover that calls the `silent` hosts dead as well. An earlier death is named again,
+    /// because that host may have come back where no survivor could see it.
+    fn failover_with(&self, dead: &HostName, silent: &[HostName], takes_old_data: bool) -> Advice {
+        let newly_dead = [slice::from_ref(dead), silent].concat();
+        let inventories = self.fleet.inventories();
+        let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
+        let mut dead_already = unique(declared.map(|declared| declared.host.clone()));
+        dead_already.retain(|host| !has_host(&newly_dead, host) && self.fleet.may_be_dead(host));
+        let others = [silent, &dead_already[..]].concat();
+        if others.is_empty() && !takes_old_data && self.may_switch_off(dead) {
+            return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
+        }
+
+        let names = join(&newly_dead, ", ");
+        let mut condition = match (silent.is_empty(), takes_old_data) {
+            (true, false) => msg!("{} is dead", names),
+            (true, true) => msg!("{} is dead and its last writes may be lost", names),
+            (false, false) => msg!("{} are all dead", names),
+            (false, true) => msg!("{} are all dead and their last writes may be lost", names),
+        };
+        if !dead_already.is_empty() {
+            condition = msg!(
+                "{}, and {} has stayed off",
+                condition,
+                join(&dead_already, ", ")
+            );
+        }
+        let command = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &others,
+            except: &[],
+            fleet: true,
+            reason: None,
+        };
+        if takes_old_data {
+            return Advice::If(condition, format!("{command} --accept-old-data"));
+        }
+        command.as_fix_if(condition)
+    }
+
+    /// A host that reaches nobody switches none off, unless the others can be called dead too.
+    fn may_switch_off(&self, dead: &HostName) -> bool {
+        let mut unanswered = self.fleet.unanswered_hosts();
+        has_host(&self.switched_hosts, dead)
+            && (self
+                .fleet
+                .check_is_not_isolated(slice::from_ref(dead))
+                .is_ok()
+                || unanswered.all(|(host, _)| self.fleet.may_be_dead(host)))
     }
 }
 
-/// The orphans that can start somewhere, each with that host.
-fn startable_orphans(orphans: &Orphans) -> Vec<(&Orphan, &HostName)> {
-    // The domUs of `stopped_at_home` are down although their home answers. They may have been
-    // stopped on purpose, but that is not certain, so they are included.
-    orphans
-        .to_start
-        .iter()
-        .chain(orphans.stopped_at_home.iter().filter(|it| !it.is_held_up))
-        .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
-        .collect()
-}
-
-/// The commands if no orphan is ready. They warn that writes may be lost.
-fn commands_that_accept_lost_writes(
-    dead: &HostName,
-    orphans: &Orphans,
-    startable: &[(&Orphan, &HostName)],
-) -> Vec<Advice> {
-    let condition = msg!("{} is dead and its last writes may be lost", dead);
+/// These are down although their home answers. They may have been stopped on purpose, so only a
+/// failover by name starts them.
+fn commands_for_stopped_at_home(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     let mut commands = Vec::new();
-    for &(orphan, host) in startable {
-        commands.push(
-            if orphan.is_uncertain_on(host) && orphans.to_start.contains(orphan) {
-                let command = format!("{} --accept-old-data", OwnCommand::failover_fleet(dead));
-                Advice::If(condition.clone(), command)
-            } else {
-                OwnCommand::failover(&orphan.domu)
-                    .as_fix_if(condition.clone())
-                    .on(host)
-            },
-        );
+    for orphan in orphans.stopped_at_home.iter().filter(|it| !it.is_held_up) {
+        let condition = match orphan.maybe_old_disk_state {
+            Some(_) => msg!("{} is dead and its last writes may be lost", dead),
+            None => msg!("{} is dead", dead),
+        };
+        let failover = OwnCommand::failover(&orphan.domu).as_fix_if(condition);
+        commands.extend(orphan.start_on.as_ref().map(|host| failover.on(host)));
     }
-    unique(commands)
+    commands
 }

@@ -11,15 +11,15 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
     Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, PlanLimits, Problem, RoomPlan,
 };
+use crate::core::standby::selection::SkipReason;
 use crate::core::words::advice::{self, Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::words::names::{DomuName, HostName, has_host, join};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::power_tab;
 use crate::msg;
 use crate::system::System;
-use commands::failover_commands;
 
 /// The most hosts that get a line each for the orphans that can start there.
 const MAX_LINES_OF_HOSTS: usize = 4;
@@ -117,37 +117,6 @@ impl<'a> MissingHosts<'a> {
         advice
     }
 
-    /// The one command for a dead host. An earlier death is named again, because that host may have
-    /// come back where no survivor could see it.
-    fn failover_all(&self, dead: &HostName) -> Advice {
-        let inventories = self.fleet.inventories();
-        let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
-        let mut dead_already = unique(declared.map(|declared| declared.host.clone()));
-        dead_already.retain(|host| !host.same_host(dead) && self.fleet.may_be_dead(host));
-        // A host that reaches nobody switches none off, unless the others can be called dead too.
-        let mut unanswered = self.fleet.unanswered_hosts();
-        let may_switch = self
-            .fleet
-            .check_is_not_isolated(std::slice::from_ref(dead))
-            .is_ok()
-            || unanswered.all(|(host, _)| self.fleet.may_be_dead(host));
-        if dead_already.is_empty() && has_host(&self.switched_hosts, dead) && may_switch {
-            return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
-        }
-        if dead_already.is_empty() {
-            return Advice::failover_all_if_dead(dead);
-        }
-        let command = OwnCommand::FailoverAll {
-            host: dead,
-            dead: &dead_already,
-            except: &[],
-            fleet: true,
-            reason: None,
-        };
-        let others = join(&dead_already, ", ");
-        command.as_fix_if(msg!("{} is dead, and {} has stayed off", dead, others))
-    }
-
     /// The domUs that `failover ALL` would start. Nothing, if the host shows any sign of life.
     pub(super) fn orphans_to_start(&self, host: &HostName) -> Vec<Orphan> {
         if !self.fleet.may_be_dead(host) {
@@ -190,24 +159,11 @@ impl<'a> MissingHosts<'a> {
         let mut advice = Vec::new();
         advice.extend(self.what_pacemaker_starts(dead));
         advice.extend(self.where_they_can_start(&orphans.to_start, &plan));
-        advice.extend(why_some_are_skipped(&orphans));
-        let failovers = match self.what_has_no_config(dead) {
-            Some(sentence) => {
-                advice.push(sentence);
-                // `failover ALL` first makes the missing copies of configs, if it can. So it may
-                // start these domUs after all, and otherwise says what is wrong.
-                vec![self.failover_all(dead)]
-            }
-            None => failover_commands(dead, &orphans, self.failover_all(dead)),
-        };
-        // The failover of the fleet also saves that the host is dead.
-        let has_fleet_failover = failovers
-            .iter()
-            .any(|advice| !matches!(advice, Advice::On(..)));
-        advice.extend(failovers);
-        if !has_fleet_failover {
-            advice.extend(self.advice_for_next_starts(dead));
-        }
+        advice.extend(why_some_are_skipped(dead, &orphans));
+        let without_config = self.what_has_no_config(dead);
+        let lacks_config = without_config.is_some();
+        advice.extend(without_config);
+        advice.extend(self.failover_commands(dead, &orphans, lacks_config));
         // A command for this host needs no "(on HOST)".
         advice
             .iter()
@@ -325,8 +281,8 @@ impl<'a> MissingHosts<'a> {
     }
 }
 
-/// One sentence for each orphan that may have been running, and that `failover ALL` would skip.
-fn why_some_are_skipped(orphans: &Orphans) -> Vec<Advice> {
+/// Why a failover would skip an orphan that may have been running, and what helps.
+fn why_some_are_skipped(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     let mut sentences = Vec::new();
     for (orphan, reason) in &orphans.skipped {
         if reason.may_have_been_running() {
@@ -336,6 +292,11 @@ fn why_some_are_skipped(orphans: &Orphans) -> Vec<Advice> {
                 reason.describe()
             );
             sentences.push(Advice::Do(text));
+            if let (SkipReason::Refused(refusal), Some(host)) = (reason, &orphan.start_on) {
+                for step in refusal.advice.iter().cloned() {
+                    sentences.push(step.when(msg!("{} is dead", dead)).on(host));
+                }
+            }
         }
     }
     sentences

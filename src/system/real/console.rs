@@ -52,7 +52,7 @@ impl Console for RealSystem {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
-    fn confirm(&self, question: &Message) -> Option<bool> {
+    fn ask(&self, question: &Message) -> Option<String> {
         if !self.is_interactive() {
             return None;
         }
@@ -61,7 +61,7 @@ impl Console for RealSystem {
         let stdin = io::stdin();
         loop {
             if self.is_stop_requested() || self.signals.is_hung_up() {
-                return Some(false);
+                return Some(String::new());
             }
             if is_readable(iter::once(stdin.as_fd()), Duration::ZERO) == Ok(true) {
                 break;
@@ -71,8 +71,7 @@ impl Console for RealSystem {
         }
         let mut answer = String::new();
         stdin.read_line(&mut answer).ok()?;
-        // Yes in English or French, whatever the language of the question.
-        Some(["y", "Y", "yes", "o", "O", "oui"].contains(&answer.trim()))
+        Some(answer.trim().to_string())
     }
 
     fn draw_target(&self) -> ProgressDrawTarget {

@@ -46,12 +46,7 @@ fn follow_advice(fleet: &mut Scattered, ran: &Ran, older: Option<&str>) -> Verdi
     };
     for line in ran.err.lines().chain(ran.out.lines()) {
         if let Some(command) = line.trim().strip_prefix(&format!("Fix (on {host}): ")) {
-            let yes = if command.contains("failover ALL") {
-                " --yes"
-            } else {
-                ""
-            };
-            results.push(fleet.run(host, &format!("{command}{yes}"))?);
+            results.push(fleet.run(host, &sim::judge::advice::with_answers(command))?);
         }
     }
     Ok(results)
@@ -147,7 +142,7 @@ fn death(fleet: &mut Scattered, older: Option<&str>) -> Verdict {
     )?;
     let is_advised = status
         .err
-        .contains(&format!("failover ALL --host {victim} --fleet"));
+        .contains(&format!("xen-migrate failover {victim}"));
     expect(
         is_advised || startable.is_empty(),
         Rule::Advice,

@@ -693,6 +693,18 @@ impl Console for SimSystem<'_> {
         self.lab.has_answer() || self.reader.is_some() && io::stdin().is_terminal()
     }
 
+    /// The prepared answer is kept for the question of yes or no.
+    fn ask(&self, question: &Message) -> Option<String> {
+        if !self.is_interactive() {
+            return None;
+        }
+        self.print_message(To::Err, question);
+        if self.lab.has_answer() {
+            return Some("seen".to_string());
+        }
+        Some(io::stdin().lines().next()?.ok()?.trim().to_string())
+    }
+
     fn confirm(&self, question: &Message) -> Option<bool> {
         if !self.is_interactive() {
             return None;

@@ -6,16 +6,19 @@
 
 use super::Orphans;
 use super::room::{FreeMemory, RoomPlan, RoomRequest};
+use super::start_host::{OldData, oldest_state};
 
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::start_order;
+use crate::core::stored::status_file::MigrationState;
 use crate::core::words::names::{DomuName, HostName};
 
 /// What the plan may and may not do.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct PlanLimits<'a> {
-    /// A domU may start on data of which DRBD cannot tell whether it is the newest.
+    /// A domU may start on data that may be old.
     pub accepts_old_data: bool,
     /// These starts have been tried, and are not planned again.
     pub tried: &'a [(DomuName, HostName)],
@@ -37,6 +40,24 @@ impl Fleet {
             if !hosts.iter().all(|host| domu.would_fail_to_boot_on(host)) {
                 hosts.retain(|host| !domu.would_fail_to_boot_on(host));
             }
+            let unknown_mib = 0;
+            requests.extend(domu.room_request(hosts, unknown_mib));
+        }
+        RoomPlan::new(requests, &self.free_memory())
+    }
+
+    /// The plan for domUs that are down because of failed disks. It leaves out those that have no
+    /// good replica.
+    pub(crate) fn plan_on_good_replicas(&self, domus: &[Domu<'_>]) -> RoomPlan {
+        let mut requests = Vec::new();
+        for domu in domus {
+            let mut good: Vec<&DomuOnHost<'_>> = domu.hosts.iter().collect();
+            good.retain(|on| on.can_start() && oldest_state(on).is_none());
+            // Any other host would leave the start to the home.
+            if good.iter().any(|on| on.is_home()) {
+                good.retain(|on| on.is_home());
+            }
+            let hosts = good.iter().map(|on| on.host.clone()).collect();
             let unknown_mib = 0;
             requests.extend(domu.room_request(hosts, unknown_mib));
         }
@@ -69,6 +90,28 @@ impl<'a> Domu<'a> {
         views
     }
 
+    /// Whether the domU belongs on `host` and should run, but has a failed disk there.
+    pub(crate) fn is_down_for_disks_of(&self, host: &HostName) -> bool {
+        let Some(there) = self.on(host) else {
+            return false;
+        };
+        let belongs_there = there.is_home()
+            || there.takeover.is_some()
+            || there.has_state(MigrationState::Visiting);
+        belongs_there
+            && there.disks.iter().any(DiskOnHost::has_failed)
+            && self.hosts.iter().all(|on| on.domains.is_empty())
+            && !self.is_shown_running_by_drbd()
+            && !self.is_rebooting()
+            && !self.is_kept_off()
+    }
+
+    /// Whether a failover starts the domU only with the consent to old data.
+    pub(crate) fn needs_consent(&self, dead: &[HostName]) -> bool {
+        let can_start = |accepts| !self.hosts_that_would_start(dead, accepts).is_empty();
+        !can_start(false) && can_start(true)
+    }
+
     /// The hosts on which `failover ALL` would start the domU.
     pub(crate) fn hosts_that_would_start(
         &self,
@@ -81,8 +124,13 @@ impl<'a> Domu<'a> {
         let mut hosts = Vec::new();
         for seen in self.as_each_host_sees_it() {
             let host = seen.here().host;
+            let takes_outdated = seen.here().release.supports(Ability::FailoverByHostName);
             for orphan in Orphans::of([&seen], dead).to_start {
-                if orphan.is_ready_on(host) || (accepts_old_data && orphan.is_uncertain_on(host)) {
+                let age = OldData::of(orphan.maybe_old_disk_state.as_ref());
+                let is_accepted = accepts_old_data
+                    && orphan.needs_consent_on(host)
+                    && (takes_outdated || age != OldData::Outdated);
+                if orphan.is_ready_on(host) || is_accepted {
                     hosts.push(host.clone());
                 }
             }

@@ -7,6 +7,28 @@ use crate::core::words::advice::Note;
 use crate::core::words::names::{DomuName, HostName};
 use serde::Serialize;
 
+/// How old the data of a disk may be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OldData {
+    None,
+    /// It may just as well be the newest. A disk is Consistent after a power failure of all hosts,
+    /// and UpToDate but StandAlone after a split brain.
+    Uncertain,
+    /// It is known to lack writes.
+    Outdated,
+}
+
+impl OldData {
+    /// Of a state as in [`Orphan::maybe_old_disk_state`].
+    pub(super) fn of(state: Option<&Disk>) -> OldData {
+        match state {
+            None => OldData::None,
+            Some(Disk::Consistent | Disk::UpToDate) => OldData::Uncertain,
+            Some(_) => OldData::Outdated,
+        }
+    }
+}
+
 /// A domU that is down after a host's death, and where it can start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Orphan {
@@ -14,7 +36,7 @@ pub struct Orphan {
     /// The best host that has its config and its disks, as [`Domu::to_orphan`] ranks them. `None`:
     /// no host that answers has both.
     pub start_on: Option<HostName>,
-    /// DRBD's state of the first disk on `start_on` whose data may be old. `None`: all have the
+    /// DRBD's state of the disk on `start_on` whose data may be oldest. `None`: all have the
     /// newest data, or there is no such host.
     ///
     /// UpToDate here means that the disk seems to be the newest, but is StandAlone, so that another
@@ -38,15 +60,9 @@ impl Orphan {
         self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_some()
     }
 
-    /// The case of [`Self::may_be_old_on`] in which the data may just as well be the newest. A disk
-    /// is Consistent after a power failure of all hosts, and UpToDate but StandAlone after a split
-    /// brain. An Outdated disk is not uncertain: it is known to be old.
-    pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host)
-            && matches!(
-                self.maybe_old_disk_state,
-                Some(Disk::Consistent | Disk::UpToDate)
-            )
+    /// The case of [`Self::may_be_old_on`] in which only the operator's consent is missing.
+    pub(crate) fn needs_consent_on(&self, host: &HostName) -> bool {
+        self.may_be_old_on(host) && !self.is_held_up
     }
 }
 
@@ -63,7 +79,7 @@ impl Domu<'_> {
                 // All its disks.
                 self.is_half_moved_from(on_host),
                 // The newest data.
-                first_state_if_maybe_old(on_host).is_some(),
+                OldData::of(oldest_state(on_host).as_ref()),
                 // An interrupted migration of the domU, because no other host may start it then.
                 !on_host.has_migration_in_flight(),
                 // The home.
@@ -75,7 +91,7 @@ impl Domu<'_> {
         Orphan {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
-            maybe_old_disk_state: best.and_then(first_state_if_maybe_old),
+            maybe_old_disk_state: best.and_then(oldest_state),
             is_held_up: best.is_some_and(|it| self.is_half_moved_from(it)),
         }
     }
@@ -140,9 +156,10 @@ fn can_start_from(disk: &DiskOnHost<'_>) -> bool {
     !volumes.iter().any(|volume| volume.disk.is_unusable())
 }
 
-/// The state of the first disk on the host whose data may be old. `None`: all have the newest data.
-fn first_state_if_maybe_old(on_host: &DomuOnHost<'_>) -> Option<Disk> {
-    on_host.disks.iter().find_map(state_if_maybe_old)
+/// The state of the disk on the host whose data may be oldest. `None`: all have the newest data.
+pub(super) fn oldest_state(on_host: &DomuOnHost<'_>) -> Option<Disk> {
+    let states = on_host.disks.iter().filter_map(state_if_maybe_old);
+    states.max_by_key(|state| OldData::of(Some(state)))
 }
 
 /// The state of the disk if its data may be old. `None`: it has the newest data.

@@ -54,6 +54,20 @@ impl Advice {
         }
     }
 
+    /// Whether the text above a failover says that it will not start this guest.
+    fn says_that_it_stays_down(&self, guest: &str) -> bool {
+        let text = Vec::from_iter(self.problem.split_whitespace()).join(" ");
+        let lists_it = |head: &str| {
+            let (_, rest) = text.split_once(head).unwrap_or_default();
+            let last = rest.split(' ').position(|word| !word.ends_with(','));
+            let mut list = rest.split(' ').take(last.map_or(0, |it| it + 1));
+            list.any(|word| word.trim_end_matches(',') == guest)
+        };
+        text.contains(&format!(" {guest} would not be started"))
+            || lists_it("config and usable disks of: ")
+            || lists_it("their config and disks: ")
+    }
+
     fn lacks_answer(&self) -> String {
         format!("tests/sim/src/judge/conditions.rs lacks `{}`", self.head())
     }
@@ -166,6 +180,21 @@ pub fn with_more_proof(fleet: &Fleet, ran: &Ran) -> Option<String> {
     (is_true && !ran.command.contains(&option)).then(|| format!("{} {option}", ran.command))
 }
 
+/// An advised command with the options that answer its questions, for an operator without a terminal.
+pub fn with_answers(command: &str) -> String {
+    let is_failover = command.contains(" failover ");
+    let needs_no_reason = ["--reason", "--power-off", "--not-dead"];
+    let mut command = command.replace("'...'", "seen");
+    if is_failover && !needs_no_reason.iter().any(|it| command.contains(it)) {
+        command += " --reason seen";
+    }
+    let asks = is_failover || command.ends_with(" rebalance") || command.contains(" --keep ");
+    if asks && !command.contains(" --yes") {
+        command += " --yes";
+    }
+    command
+}
+
 fn has_succeeded(ran: &Ran) -> bool {
     match Vec::from_iter(ran.command.split(' '))[..] {
         // Their exit codes tell what they have found.
@@ -219,6 +248,12 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
             .with(|fleet| has_started_all_it_can(fleet, missing))
     {
         return Ok(());
+    }
+    if ran.code == PARTLY_DONE && setback.change.is_some() {
+        let missing = hosts.lab.with(|fleet| truth::missing_guests(fleet));
+        if !missing.is_empty() && missing.iter().all(|it| advice.says_that_it_stays_down(it)) {
+            return Ok(());
+        }
     }
     let is_repeated = story[1..].iter().any(|it| is_same_result(it, ran));
     story.push(ran.clone());

@@ -129,6 +129,12 @@ pub(super) fn are_off(asked: &Question<'_>) -> Answer {
     hosts.all(|it| !truth::is_on(asked.fleet, it)).into()
 }
 
+pub(super) fn is_alone_off(asked: &Question<'_>) -> Answer {
+    let mut hosts = asked.fleet.hosts.keys();
+    let is_as_said = |it: &String| truth::is_on(asked.fleet, it) != asked.hosts.contains(it);
+    hosts.all(is_as_said).into()
+}
+
 pub(super) fn are_silent_holders_off(asked: &Question<'_>) -> Answer {
     let mut silent = asked.holders();
     silent.retain(|it| *it != asked.here && !asked.fleet.ssh_path(asked.here, it));

@@ -43,6 +43,11 @@ const CONDITIONS: &[(&str, Answering)] = &[
     // Whether hosts are up.
     ("HOST is dead", are_off),
     ("HOST are all dead", are_off),
+    (
+        "HOST are all dead and their last writes may be lost",
+        are_off,
+    ),
+    ("only HOST is dead", is_alone_off),
     ("HOST is switched off", are_off),
     ("HOST has stayed off", are_off),
     ("HOST is dead and its last writes may be lost", are_off),

@@ -180,8 +180,13 @@ impl Fleet {
         let mut warnings = Vec::from_iter(said.split("WARNING: "));
         warnings.retain(|it| WARNINGS_OF_OLD_DATA.iter().any(|words| it.contains(words)));
 
+        let is_for_all = arguments.first().is_some_and(|first| {
+            let is_host = self.resolve(first).is_some() && !self.guests.contains_key(*first);
+            *first == "ALL" || is_failover && is_host
+        });
+
         for name in Vec::from_iter(self.guests.keys().cloned()) {
-            let is_named = arguments.first() != Some(&"ALL") && arguments.contains(&name.as_str());
+            let is_named = !is_for_all && arguments.contains(&name.as_str());
             let is_running = truth::runs_on(self, &name).is_some();
             let mut places = before.iter().filter(|(guest, _)| *guest == name);
             let could_not_know = places.any(|(_, host)| self.has_dead_host_gone_on(&name, host));

@@ -1,0 +1,71 @@
+//! Tells `failover HOST` from `failover DOMU`. A name that is both means the domU, as it always has.
+
+use crate::cli::migrate::DomuArgument;
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::host::context::Context;
+use crate::host::observe::{cluster_status, hostname, inspect};
+use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, status_file};
+use crate::msg;
+use crate::system::System;
+
+/// The host that the command names in the place of a domU.
+pub(super) fn named_host(context: Context<'_>, args: &FailoverArgs) -> Option<HostName> {
+    let DomuArgument::Domu(name) = &args.which else {
+        return None;
+    };
+    if args.host.is_some() || args.only_up_to_date {
+        return None;
+    }
+    let system = context.system;
+    let (us, host) = (hostname::host(system).ok()?, name.as_str().parse().ok()?);
+    // The files come first, because they need no program.
+    let is_listed_domu = is_domu_in_files(system, &us, name);
+    let is_host = has_host(&hosts_in_files(system, &us), &host)
+        || (!is_listed_domu && is_drbd_peer(system, &us, &host));
+    if !is_host {
+        return None;
+    }
+    // No domU goes with these options.
+    if args.not_dead || args.power_off || args.fleet || !args.except.is_empty() {
+        return Some(host);
+    }
+    let is_domu = is_listed_domu
+        || inspect::host_state(system, context.toolstack)
+            .is_ok_and(|it| it.knows_domu(system, name));
+    if is_domu {
+        context.err(msg!(
+            "{} means the domU. For the host of that name, add: --fleet",
+            name
+        ));
+        return None;
+    }
+    Some(host)
+}
+
+fn is_domu_in_files(system: &dyn System, us: &HostName, name: &DomuName) -> bool {
+    let lists = domu_lists::all_received(system);
+    lists
+        .values()
+        .any(|list| list.current_record(name).is_some())
+        || migrate_tab::read(system).is_ok_and(|table| table.entry(name).is_some())
+        || status_file::read(system, us).is_ok_and(|file| file.state_entry(name).is_some())
+}
+
+fn hosts_in_files(system: &dyn System, us: &HostName) -> Vec<HostName> {
+    let mut hosts = remembered_fleet::read(system).other_hosts(us);
+    hosts.push(us.clone());
+    hosts.extend(domu_lists::all_received(system).keys().cloned());
+    hosts.extend(dead_hosts::read(system).into_iter().map(|dead| dead.host));
+    hosts.extend(cluster_status::members(system));
+    if let Ok(table) = migrate_tab::read(system) {
+        hosts.extend(table.entries.iter().flat_map(|entry| entry.hosts.clone()));
+    }
+    hosts
+}
+
+fn is_drbd_peer(system: &dyn System, us: &HostName, host: &HostName) -> bool {
+    let drbd = inspect::drbd_state(system, us);
+    let peers: Vec<HostName> = drbd.peer_names().flat_map(|name| name.parse()).collect();
+    has_host(&peers, host)
+}
