@@ -1,7 +1,7 @@
 //! The configuration of our cluster: corosync.conf, and what Pacemaker gets.
 
-use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SYNC_SECONDS};
-use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
+use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SHORT_SYNC_SECONDS, SYNC_SECONDS};
+use crate::core::cluster::watchdog::{SHORT_WATCHDOG_SECONDS, WATCHDOG_SECONDS};
 use crate::core::words::names::{HostName, has_host};
 use std::net::IpAddr;
 
@@ -26,6 +26,9 @@ const PAIR_CONSENSUS_MILLISECONDS: u32 = 2000;
 /// A link is up again only after several pings. At their usual pace that takes so long that a stall
 /// of eight seconds would split the pair.
 const PAIR_PING_MILLISECONDS: u32 = 500;
+
+/// Pacemaker's option for [`ClusterConfig::watchdog_wait`].
+pub(crate) const WATCHDOG_WAIT: &str = "stonith-watchdog-timeout";
 
 pub(crate) const HOSTS_AGENT: &str = "/usr/lib/ocf/resource.d/xen-drbd/hosts";
 
@@ -57,6 +60,8 @@ pub(crate) struct ClusterConfig {
     pub has_watchdog: bool,
     /// Only for a pair with a watchdog.
     pub qdevice: Option<Qdevice>,
+    /// Only with a qdevice. Releases up to 0.7 know only the long times.
+    pub has_short_times: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,10 +91,12 @@ impl ClusterConfig {
                 _ => {}
             }
         }
+        let qdevice = parse_qdevice(text);
         Some(ClusterConfig {
             members,
             has_watchdog: text.lines().any(|line| line == WATCHDOG_MARK),
-            qdevice: parse_qdevice(text),
+            has_short_times: qdevice.is_some() && settings(text).any(|(key, _)| key == "consensus"),
+            qdevice,
         })
     }
 
@@ -136,6 +143,29 @@ impl ClusterConfig {
         self.members.len() == 2 && self.qdevice.is_none()
     }
 
+    pub(crate) fn watchdog_seconds(&self) -> u32 {
+        if self.has_short_times {
+            SHORT_WATCHDOG_SECONDS
+        } else {
+            WATCHDOG_SECONDS
+        }
+    }
+
+    /// The seconds after which a lost host counts as reset.
+    pub(crate) fn watchdog_wait(&self) -> u32 {
+        // With a qdevice, that host may wait for the vote first. Pacemaker and sbd then take up to
+        // six seconds to see the result.
+        if self.has_short_times {
+            SHORT_SYNC_SECONDS + SHORT_WATCHDOG_SECONDS + 11
+        } else if self.qdevice.is_some() {
+            SYNC_SECONDS + WATCHDOG_SECONDS + 10
+        } else if self.has_watchdog {
+            2 * WATCHDOG_SECONDS
+        } else {
+            0
+        }
+    }
+
     pub(crate) fn corosync_conf(&self) -> String {
         let mut text = format!("{MARK}\n");
         if self.has_watchdog {
@@ -164,7 +194,8 @@ impl ClusterConfig {
 
     fn totem_section(&self) -> String {
         let name = self.name();
-        let timing = if self.is_two_node() {
+        let is_quick_pair = self.is_two_node() || self.has_short_times;
+        let timing = if is_quick_pair {
             format!("consensus: {PAIR_CONSENSUS_MILLISECONDS}")
         } else {
             format!("token_coefficient: {TOKEN_MILLISECONDS_PER_HOST}")
@@ -180,7 +211,7 @@ totem {{
     crypto_hash: sha256
 "
         );
-        if self.is_two_node() {
+        if is_quick_pair {
             for link in 0..self.members[0].addresses.len() {
                 text += &format!(
                     "    interface {{
@@ -200,7 +231,11 @@ totem {{
         let mut text = "quorum {\n    provider: corosync_votequorum\n".to_string();
         text += &format!("    two_node: {}\n", u8::from(self.is_two_node()));
         if let Some(Qdevice { address, .. }) = &self.qdevice {
-            let sync_timeout = SYNC_SECONDS * 1000;
+            let sync_timeout = if self.has_short_times {
+                SHORT_SYNC_SECONDS * 1000
+            } else {
+                SYNC_SECONDS * 1000
+            };
             text += &format!(
                 "    device {{
         model: net
@@ -224,20 +259,12 @@ totem {{
 
     /// Pacemaker's options.
     pub(crate) fn properties(&self) -> Vec<(&'static str, String)> {
-        let watchdog_wait = if self.qdevice.is_some() {
-            // The lost host may wait for the vote first, and sbd takes seconds to see the result.
-            SYNC_SECONDS + WATCHDOG_SECONDS + 10
-        } else if self.has_watchdog {
-            2 * WATCHDOG_SECONDS
-        } else {
-            0
-        };
         vec![
             // A host that is slow to join runs its domUs, and must not be switched off for that.
             ("startup-fencing", "false".to_string()),
             ("stonith-enabled", "true".to_string()),
             ("stonith-action", "off".to_string()),
-            ("stonith-watchdog-timeout", watchdog_wait.to_string()),
+            (WATCHDOG_WAIT, self.watchdog_wait().to_string()),
             ("no-quorum-policy", "stop".to_string()),
             // A fence that has failed for good is tried again after this time.
             ("cluster-recheck-interval", "60s".to_string()),
@@ -326,6 +353,7 @@ mod tests {
                 address: "2001:db8::9".parse().unwrap(),
                 pair_id: 0xbeef,
             }),
+            has_short_times: true,
         };
         assert!(!is_placeholder(&config.corosync_conf()));
         assert_eq!(ClusterConfig::parse(&config.corosync_conf()), Some(config));

@@ -127,6 +127,7 @@ Membership information
             members: vec![member("alpha", 1), member("beta", 2), member("gamma", 3)],
             has_watchdog: true,
             qdevice: None,
+            has_short_times: false,
         };
         CorosyncView::parse(&config, quorum, links)
     }

@@ -26,6 +26,8 @@ pub(crate) struct MemberFacts {
     pub has_softdog: bool,
     /// `None` from 0.5.0.
     pub watchdog_device: Option<WatchdogDevice>,
+    /// In sbd's settings, or 0. `None` up to 0.7, which always sets the long time.
+    pub watchdog_seconds: Option<u32>,
     pub has_qdevice_program: bool,
     /// For a qdevice.
     pub has_certificate: bool,
@@ -147,9 +149,11 @@ impl ClusterFacts {
             obstacles.push(text.into());
             return Err(obstacles);
         };
+        let with_long_watchdog = self.hosts_where(|facts| facts.watchdog_seconds.is_none());
         let config = ClusterConfig {
             members: self.members(&installed, &first_link),
             has_watchdog,
+            has_short_times: qdevice.is_some() && with_long_watchdog.is_empty(),
             qdevice,
         };
         if config.qdevice.is_some() {
@@ -176,9 +180,11 @@ impl ClusterFacts {
         let (text, digest) = (Some(config.corosync_conf()), &self.0[0].1.key_digest);
         let differs =
             |facts: &MemberFacts| facts.corosync_conf != text || facts.key_digest != *digest;
-        // sbd starts and stops only with Corosync.
+        // sbd starts and stops only with Corosync, and reads its settings only then.
+        let is_wrong_time = |seconds| config.has_watchdog && seconds != config.watchdog_seconds();
         let has_wrong_sbd = |facts: &MemberFacts| {
-            !facts.is_of_older_release() && facts.uses_sbd != config.has_watchdog
+            (!facts.is_of_older_release() && facts.uses_sbd != config.has_watchdog)
+                || facts.watchdog_seconds.is_some_and(is_wrong_time)
         };
         digest.is_none()
             || self
@@ -496,6 +502,7 @@ mod tests {
             MemberFacts {
                 has_pacemaker: true,
                 has_sbd: true,
+                has_qdevice_program: true,
                 watchdog_device: Some(WatchdogDevice {
                     path: "/dev/watchdog".to_string(),
                     exists: false,
@@ -580,6 +587,23 @@ mod tests {
         install(&mut grown, &before);
         let after = grown.plan(&ClusterWish::default()).unwrap();
         assert!(after.has_watchdog && after.qdevice.is_none());
+    }
+
+    #[test]
+    fn one_older_host_keeps_the_long_times_for_both() {
+        let wish = ClusterWish {
+            qdevice: Some(Qdevice {
+                host: "q".parse().unwrap(),
+                address: [192, 0, 2, 9].into(),
+                pair_id: 1,
+            }),
+            ..ClusterWish::default()
+        };
+        let mut facts = fleet(&["a", "b"]);
+        facts.0[0].1.watchdog_seconds = Some(20);
+        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 45);
+        facts.0[1].1.watchdog_seconds = Some(20);
+        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 30);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 /// How long Corosync waits for the qdevice's vote. sbd does not start if this exceeds its timeout.
 pub(crate) const SYNC_SECONDS: u32 = 15;
+pub(crate) const SHORT_SYNC_SECONDS: u32 = 7;
 
 /// A copy of the host's certificate, which says that its database is complete.
 pub(crate) const CERTIFICATE: &str = "/etc/corosync/qdevice/net/nssdb/cluster.crt";

@@ -14,6 +14,11 @@ pub(crate) const XEN_DRIVER: &str = "xen_wdt";
 /// How long sbd may not feed the watchdog.
 pub(crate) const WATCHDOG_SECONDS: u32 = 20;
 
+/// The same in a pair with a qdevice. A stall of eight seconds leaves the watchdog unfed for nine.
+pub(crate) const SHORT_WATCHDOG_SECONDS: u32 = 12;
+
+const TIMEOUT_SETTING: &str = "SBD_WATCHDOG_TIMEOUT";
+
 /// How long a host that has booted keeps out of Pacemaker. If it joined before its fence had ended,
 /// it would be reset again. That takes the time to notice, a silent switch, and the watchdog's wait.
 pub(crate) const START_DELAY_SECONDS: u32 = 90;
@@ -65,14 +70,18 @@ impl SbdSettings {
         named.unwrap_or("/dev/watchdog")
     }
 
-    pub(crate) fn has_our_values(&self) -> bool {
-        our_values(START_DELAY_SECONDS)
+    pub(crate) fn watchdog_seconds(&self) -> Option<u32> {
+        shell_value(&self.0, TIMEOUT_SETTING)?.parse().ok()
+    }
+
+    pub(crate) fn has_our_values(&self, watchdog_seconds: u32) -> bool {
+        our_values(watchdog_seconds, START_DELAY_SECONDS)
             .iter()
             .all(|(name, value)| shell_value(&self.0, name) == Some(value.as_str()))
     }
 
-    pub(crate) fn with_our_values(&self, start_delay: u32) -> String {
-        let values = our_values(start_delay);
+    pub(crate) fn with_our_values(&self, watchdog_seconds: u32, start_delay: u32) -> String {
+        let values = our_values(watchdog_seconds, start_delay);
         let mut text = String::new();
         for line in self.0.lines() {
             if values
@@ -89,11 +98,11 @@ impl SbdSettings {
     }
 }
 
-fn our_values(start_delay: u32) -> [(&'static str, String); 3] {
+fn our_values(watchdog_seconds: u32, start_delay: u32) -> [(&'static str, String); 3] {
     [
         // Otherwise sbd does not notice the loss of the quorum.
         ("SBD_PACEMAKER", "yes".to_string()),
-        ("SBD_WATCHDOG_TIMEOUT", WATCHDOG_SECONDS.to_string()),
+        (TIMEOUT_SETTING, watchdog_seconds.to_string()),
         ("SBD_DELAY_START", start_delay.to_string()),
     ]
 }

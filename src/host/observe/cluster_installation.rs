@@ -14,7 +14,7 @@ use std::path::Path;
 /// Debian makes this link when sbd is installed.
 const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.service";
 pub(super) const SBD_PID: &str = "/run/sbd.pid";
-pub(super) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
+pub(crate) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
 pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemons) -> Installation {
     let has_vote = daemons
@@ -53,7 +53,7 @@ fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
         return false;
     }
     let cib = text_of(system, CIB);
-    !(sbd_settings(system).has_our_values()
+    !(sbd_settings(system).has_our_values(config.watchdog_seconds())
         && exists(system, SBD_LINK)
         && exists(system, MODULES_FILE)
         && (config.qdevice.is_none() || exists(system, CERTIFICATE))

@@ -2,7 +2,9 @@
 
 use super::{qdevice, watchdog};
 use crate::applets::setup::steps::StepReport;
-use crate::core::cluster::config::{COROSYNC_CONF, FENCE_AGENT, HOSTS_AGENT, RESOURCE_IDS};
+use crate::core::cluster::config::{
+    COROSYNC_CONF, ClusterConfig, FENCE_AGENT, HOSTS_AGENT, RESOURCE_IDS,
+};
 use crate::core::cluster::plan::MemberFacts;
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::status::NodeState;
@@ -110,10 +112,12 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         "/usr/sbin/pacemakerd",
         "/usr/sbin/crm_mon",
     ];
+    let sbd_settings = cluster_installation::sbd_settings(system);
     let mut facts = MemberFacts {
         has_pacemaker: programs.iter().all(|path| exists(system, path)),
         has_sbd: exists(system, "/usr/sbin/sbd"),
-        has_sbd_device: cluster_installation::sbd_settings(system).has_disk(),
+        has_sbd_device: sbd_settings.has_disk(),
+        watchdog_seconds: Some(sbd_settings.watchdog_seconds().unwrap_or(0)),
         uses_sbd: cluster_installation::uses_sbd_without_disk(system),
         watchdog_device: Some(cluster_installation::watchdog_device(system)),
         has_qdevice_program: exists(system, "/usr/sbin/corosync-qdevice"),
@@ -195,8 +199,13 @@ fn stop_pacemaker(system: &dyn System) -> Result<(), Message> {
 
 fn install(system: &dyn System, corosync_conf: &str, key: &[u8]) -> Result<(), Message> {
     run(system, "systemctl", &["stop", "corosync"])?;
-    // The plan has made sure that this is only the package's cluster of one host, without resources.
-    if cluster_status::our_config(system).is_none() {
+    if let Some(before) = cluster_status::our_config(system) {
+        if let Some(after) = ClusterConfig::parse(corosync_conf) {
+            watchdog::lengthen_wait(system, &before, &after)?;
+        }
+    } else {
+        // The plan has made sure that this is only the package's cluster of one host, without
+        // resources.
         if let Some(before) = read(system, COROSYNC_CONF)? {
             write(system, CONF_BEFORE, &before)?;
         }
@@ -230,15 +239,15 @@ fn start(system: &dyn System) -> Result<(), Message> {
     } else {
         qdevice::disable(system)?;
     }
-    if !config.is_some_and(|config| config.has_watchdog) {
+    let Some(config) = config.filter(|config| config.has_watchdog) else {
         watchdog::disable(system)?;
         return start_services(system);
-    }
+    };
     watchdog::enable(system)?;
     // Only a host that has crashed needs the delay.
-    watchdog::write_settings(system, 0)?;
+    watchdog::write_settings(system, config.watchdog_seconds(), 0)?;
     let started = start_services(system);
-    watchdog::write_settings(system, START_DELAY_SECONDS)?;
+    watchdog::write_settings(system, config.watchdog_seconds(), START_DELAY_SECONDS)?;
     started
 }
 

@@ -1,10 +1,13 @@
 //! Sets up sbd and its watchdog on this host, or takes them away.
 
-use crate::core::cluster::watchdog::{MODULES_FILE, SBD_SETTINGS, SbdSettings, XEN_DRIVER};
+use crate::core::cluster::config::{ClusterConfig, WATCHDOG_WAIT};
+use crate::core::cluster::watchdog::{
+    MODULES_FILE, SBD_SETTINGS, SbdSettings, WATCHDOG_SECONDS, XEN_DRIVER,
+};
 use crate::core::words::message::Message;
-use crate::host::act::services::{delete, read, run, write, write_unit_file};
+use crate::host::act::services::{delete, exists, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
-    is_sbd_running, uses_sbd_without_disk, watchdog_device, watchdog_identity,
+    CIB, is_sbd_running, uses_sbd_without_disk, watchdog_device, watchdog_identity,
 };
 use crate::msg;
 use crate::pacemaker::units::{SBD_DROP_IN, sbd_text};
@@ -32,13 +35,35 @@ pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
     run(system, "systemctl", &["enable", "sbd"])
 }
 
-pub(super) fn write_settings(system: &dyn System, start_delay: u32) -> Result<(), Message> {
+pub(super) fn write_settings(
+    system: &dyn System,
+    watchdog_seconds: u32,
+    start_delay: u32,
+) -> Result<(), Message> {
     let before = read(system, SBD_SETTINGS)?.unwrap_or_default();
     let settings = SbdSettings(String::from_utf8_lossy(&before).into_owned());
-    write(
+    let text = settings.with_our_values(watchdog_seconds, start_delay);
+    write(system, SBD_SETTINGS, text.as_bytes())
+}
+
+/// If the watchdog gets slower, the stopped Pacemaker must start with the longer wait. The set-up
+/// gives it its options only when all hosts have joined, and may never get there.
+pub(super) fn lengthen_wait(
+    system: &dyn System,
+    before: &ClusterConfig,
+    after: &ClusterConfig,
+) -> Result<(), Message> {
+    if !before.has_short_times
+        || after.watchdog_wait() <= before.watchdog_wait()
+        || !exists(system, CIB)
+    {
+        return Ok(());
+    }
+    let (file, wait) = (format!("CIB_file={CIB}"), after.watchdog_wait().to_string());
+    run(
         system,
-        SBD_SETTINGS,
-        settings.with_our_values(start_delay).as_bytes(),
+        "env",
+        &[&file, "crm_attribute", "-n", WATCHDOG_WAIT, "-v", &wait],
     )
 }
 
@@ -57,7 +82,7 @@ pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
     }
     // Without the longer limit, an sbd that is enabled later would not start.
     if read(system, SBD_DROP_IN)?.is_some() {
-        write_settings(system, 0)?;
+        write_settings(system, WATCHDOG_SECONDS, 0)?;
     }
     delete(system, SBD_DROP_IN)?;
     delete(system, MODULES_FILE)

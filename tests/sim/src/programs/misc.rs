@@ -51,6 +51,9 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("ssh-keygen", ["-R", _]) => Printed::ok(""),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
+        ("env", [file, "crm_attribute", "-n", option, "-v", value]) => {
+            pacemaker::set_stored_option(ctx, file.strip_prefix("CIB_file=")?, option, value)
+        }
         (
             "crm_mon" | "cibadmin" | "crm_attribute" | "crm_node" | "stonith_admin" | "systemctl"
             | "pkill" | "modprobe" | "mkdir" | "ln",

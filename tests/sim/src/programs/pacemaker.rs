@@ -160,19 +160,22 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             return Some(Printed::ok(format!("<nodes>\n{attributes}</nodes>\n")));
         }
         ("cibadmin", ["--delete", .., pair]) => save_attributes(lab, &without(pair)),
+        ("cibadmin", ["--modify", "--scope", "nodes", "--xml-text", xml]) => {
+            let Some(changed) = with_modified_node(lab, host, &attributes, xml) else {
+                return Some(Printed::fail(105, "No such device or address\n"));
+            };
+            save_attributes(lab, &changed);
+        }
         ("cibadmin", ["--modify", .., xml]) => {
             write_everywhere(lab, CIB, xml);
             save_attributes(lab, &attributes);
         }
         ("crm_attribute", ["--node", node, "--name", name, change @ ..]) => {
-            let id = format!("id=\"{node}-{name}\"");
-            let mut changed = without(&id);
-            if let ["--update", value] = change {
-                changed += &format!(
-                    "<node uname=\"{node}\"><nvpair {id} name=\"{name}\" value=\"{value}\"/></node>\n"
-                );
-            }
-            save_attributes(lab, &changed);
+            let value = match change {
+                ["--update", value] => Some(*value),
+                _ => None,
+            };
+            save_attributes(lab, &with_attribute(&attributes, node, name, value));
         }
         ("crm_node", ["--force", "--remove", node]) => {
             let mut all = states(lab);
@@ -196,6 +199,48 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         _ => return Some(Printed::fail(64, "")),
     }
     Some(Printed::ok(""))
+}
+
+/// `crm_attribute` with `CIB_file`, which needs no running Pacemaker.
+pub(super) fn set_stored_option(ctx: &Ctx<'_>, path: &str, option: &str, value: &str) -> Printed {
+    let cib = ctx.lab.file(ctx.host, path).unwrap_or_default();
+    let start = format!("name=\"{option}\" value=\"");
+    let Some((before, rest)) = cib.split_once(&start) else {
+        return Printed::fail(102, "Could not connect to the CIB\n");
+    };
+    let after = rest.trim_start_matches(|it| it != '"');
+    let changed = format!("{before}{start}{value}{after}");
+    ctx.lab.put(ctx.host, path, &changed);
+    Printed::ok("")
+}
+
+/// The attributes after `cibadmin --modify` of one `<node>`. `None` if there is no such node.
+fn with_modified_node(lab: &Lab, host: &str, attributes: &str, xml: &str) -> Option<String> {
+    let value_in = |element: &str, key: &str| {
+        let (_, rest) = element.split_once(&format!(" {key}=\""))?;
+        Some(rest.split_once('"')?.0.to_string())
+    };
+    let conf = lab.file(host, COROSYNC_CONF)?;
+    let (before_id, _) = conf.split_once(&format!("nodeid: {}\n", value_in(xml, "id")?))?;
+    let node = before_id.split_whitespace().last()?;
+    let mut changed = attributes.to_string();
+    for pair in xml.split("<nvpair").skip(1) {
+        let (name, value) = (value_in(pair, "name")?, value_in(pair, "value")?);
+        changed = with_attribute(&changed, node, &name, Some(&value));
+    }
+    Some(changed)
+}
+
+fn with_attribute(attributes: &str, node: &str, name: &str, value: Option<&str>) -> String {
+    let id = format!("id=\"{node}-{name}\"");
+    let others = attributes.lines().filter(|line| !line.contains(&id));
+    let mut changed: String = others.map(|line| format!("{line}\n")).collect();
+    if let Some(value) = value {
+        changed += &format!(
+            "<node uname=\"{node}\"><nvpair {id} name=\"{name}\" value=\"{value}\"/></node>\n"
+        );
+    }
+    changed
 }
 
 /// What `crm_mon` of Pacemaker 2.1.5 prints, as far as xen-drbd reads it.
