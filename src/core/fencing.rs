@@ -214,6 +214,17 @@ const TIME_TO_SPREAD: Duration = Duration::from_secs(10);
 /// note and letting it spread. drbdadm would end the handler after ten minutes.
 const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 
+/// Whether a Primary whose peer is silent can do nothing but wait for the cluster.
+pub(crate) fn is_fence_expected(cluster: ClusterView, waited: Duration) -> bool {
+    match cluster {
+        ClusterView::Quorum(PeerInCluster::Online) => waited < TIME_TO_NOTICE,
+        ClusterView::Unknown | ClusterView::Quorum(PeerInCluster::AwaitsFence) => {
+            waited < LONGEST_WAIT
+        }
+        _ => false,
+    }
+}
+
 /// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};

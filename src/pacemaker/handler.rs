@@ -11,7 +11,8 @@ use crate::cli::drbd_handler::DrbdEvent;
 use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::drbd::{Fencing, Replica, Role};
 use crate::core::fencing::{
-    DataState, FenceExit, FenceStep, LostPeer, SilentTo, is_worth_asking, next_step,
+    ClusterView, DataState, FenceExit, FenceStep, LostPeer, PeerInCluster, SilentTo,
+    is_worth_asking, next_step,
 };
 use crate::core::words::exit::{CommandResult, failed};
 use crate::core::words::names::{HostName, ResourceName};
@@ -22,9 +23,10 @@ use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers::signs_of_life;
 use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
-use crate::pacemaker::old_data;
+use crate::pacemaker::{fence_watch, old_data};
 use crate::peer::RemoteHost;
 use crate::system::{SleepEnd, System, To};
+use std::mem;
 use std::time::Duration;
 
 /// How long `fence-peer` waits before it checks the lost peer again.
@@ -67,7 +69,7 @@ fn fence_peer_for_drbd(context: Context<'_>, resource: &ResourceName) -> Command
         .lock(&stalls::handler_lock(resource), "fence-peer")
         .ok();
     let peer = lost_host(context.environment);
-    fence_peer(context, resource, peer.as_ref(), |_| true)
+    fence_peer(context, resource, peer.as_ref(), true)
 }
 
 /// Decides again for a Primary whose handler has given up. This does not wait for a fence or a
@@ -77,7 +79,7 @@ pub(super) fn lets_writes_go_on(
     resource: &ResourceName,
     peer: &HostName,
 ) -> bool {
-    let answer = fence_peer(context, resource, Some(peer), LostPeer::is_settled_soon);
+    let answer = fence_peer(context, resource, Some(peer), false);
     answer.is_ok_and(|exit| !matches!(exit, FenceExit::Unknown | FenceExit::OutdatedHere))
 }
 
@@ -86,6 +88,10 @@ struct HandlerProgress {
     began_at: Duration,
     /// When it noted in the cluster that the peer's data is outdated.
     noted_at: Option<Duration>,
+    /// It has yet to join the [`fence_watch`].
+    may_watch: bool,
+    /// That watch has just found the peer silent.
+    is_peer_silent: bool,
     logged: Vec<String>,
 }
 
@@ -103,13 +109,15 @@ fn fence_peer(
     context: Context<'_>,
     resource: &ResourceName,
     peer: Option<&HostName>,
-    is_worth_waiting: fn(&LostPeer) -> bool,
+    waits_for_fence: bool,
 ) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
     let mut progress = HandlerProgress {
         began_at: system.clock(),
         noted_at: None,
+        may_watch: waits_for_fence && cluster_status::our_config(system).is_some(),
+        is_peer_silent: false,
         logged: Vec::new(),
     };
     loop {
@@ -137,7 +145,8 @@ fn fence_peer(
             system.log(&format!("{resource}: {}", exit.describe(&peer)));
             return Ok(exit);
         }
-        if !is_worth_waiting(&lost) || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
+        let is_worth_waiting = waits_for_fence || lost.is_settled_soon();
+        if !is_worth_waiting || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
             return Ok(FenceExit::Unknown);
         }
     }
@@ -175,6 +184,17 @@ fn inspect_and_outdate_peer(
     }
     let is_primary = replica.role == Role::Primary;
     let is_up_to_date = replica.is_up_to_date();
+    let mut watched_view = None;
+    if is_primary && is_up_to_date && mem::take(&mut progress.may_watch) {
+        let result = fence_watch::join(context, us, &peer);
+        if !result.noted.contains(resource) {
+            progress.is_peer_silent = result.is_peer_silent;
+            return inspect_and_outdate_peer(context, us, resource, Some(&peer), progress);
+        }
+        progress.noted_at = Some(system.clock());
+        watched_view = Some(ClusterView::Quorum(PeerInCluster::Down));
+    }
+    let is_peer_silent = mem::take(&mut progress.is_peer_silent);
     let silent_to = match last_probes::of_running_failover(system, &peer)
         .filter(|probe| !probe.has_responded)
     {
@@ -183,8 +203,8 @@ fn inspect_and_outdate_peer(
         None => SilentTo::Nobody,
     };
     let view_that_suffices = cluster_status::our_config(system)
-        .map(|_| cluster_status::view_of_host(system, &peer))
-        .filter(|view| !is_worth_asking(*view, is_primary, silent_to));
+        .map(|_| watched_view.unwrap_or_else(|| cluster_status::view_of_host(system, &peer)))
+        .filter(|view| is_peer_silent || !is_worth_asking(*view, is_primary, silent_to));
     let (peer_data, cluster) = match view_that_suffices {
         Some(view) => (None, view),
         // Asking takes time, so the cluster is read afterwards.

@@ -13,6 +13,7 @@
 
 pub(crate) mod after_fence;
 pub(crate) mod fence_agent;
+mod fence_watch;
 mod fencer;
 pub(crate) mod handler;
 pub(crate) mod hosts;

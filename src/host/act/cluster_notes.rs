@@ -8,7 +8,8 @@ use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join};
-use crate::host::observe::cluster_status::run_tool;
+use crate::host::observe::cluster_status::{our_config, run_tool};
+use crate::msg;
 use crate::system::System;
 
 pub(crate) fn set_attribute(
@@ -39,6 +40,31 @@ pub(crate) fn note_old_data(
         &old_data_name(resource),
         &author_and_time(system, us),
     )
+}
+
+/// Like [`note_old_data`], in one change. The ids are those that `crm_attribute` would choose.
+pub(crate) fn note_old_data_of_all(
+    system: &dyn System,
+    us: &HostName,
+    host: &HostName,
+    resources: &[ResourceName],
+) -> Result<(), Message> {
+    let members = our_config(system).map_or(Vec::new(), |config| config.members);
+    let Some(id) = members
+        .iter()
+        .find(|it| it.name.same_host(host))
+        .map(|it| it.id)
+    else {
+        return Err(msg!("cannot read the cluster's configuration"));
+    };
+    let value = author_and_time(system, us);
+    let mut xml = format!(r#"<node id="{id}"><instance_attributes id="nodes-{id}">"#);
+    for name in resources.iter().map(old_data_name) {
+        xml += &format!(r#"<nvpair id="nodes-{id}-{name}" name="{name}" value="{value}"/>"#);
+    }
+    xml += "</instance_attributes></node>";
+    let words = ["--modify", "--scope", "nodes", "--xml-text", &xml];
+    run_tool(system, "cibadmin", &words).map(drop)
 }
 
 /// After this, no host starts a domU because of the fence of `node`.

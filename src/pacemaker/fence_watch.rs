@@ -1,0 +1,107 @@
+//! Lets the handlers of all disks wait together for the fence of a silent peer.
+//!
+//! DRBD runs a handler for each resource. One of them watches the cluster, and pings the peer
+//! meanwhile. After the fence it writes the notes for all. The others only wait for its result.
+
+use crate::core::fencing::{ClusterView, PeerInCluster, is_fence_expected};
+use crate::core::words::names::{HostName, ResourceName};
+use crate::host::act::{cluster_notes, stalls};
+use crate::host::context::Context;
+use crate::host::observe::{cluster_drbd, cluster_status};
+use crate::host::peers::signs_of_life;
+use crate::host::store::record::{Record, Rules};
+use crate::peer::RemoteHost;
+use crate::system::{LockError, SleepEnd, System};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const CLUSTER_INTERVAL: Duration = Duration::from_millis(300);
+const RESULT_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct WatchResult {
+    /// Tells it from the result before.
+    number: u64,
+    /// The last ping that has ended got no response.
+    pub is_peer_silent: bool,
+    /// The peer is fenced, and the cluster has the note that its data of these resources is old.
+    pub noted: Vec<ResourceName>,
+}
+
+/// Waits until the peer is fenced or responds, or no fence is expected any more.
+pub(super) fn join(context: Context<'_>, us: &HostName, peer: &HostName) -> WatchResult {
+    let system = context.system;
+    let name = format!("fence-watch-{peer}");
+    let record = Record::<WatchResult>::at(format!("/run/xen-migrate/{name}.json"), Rules::CACHE);
+    // The result of an earlier fence must never be taken for a new one.
+    let Ok(earlier) = record.read(system) else {
+        let _ = record.remove(system);
+        return WatchResult::default();
+    };
+    let earlier = earlier.unwrap_or_default().number;
+    loop {
+        let lock = system.lock(&name, "fence-peer");
+        if let Some(result) = record.known(system).filter(|it| it.number != earlier) {
+            return result;
+        }
+        if !matches!(lock, Err(LockError::Held(_))) {
+            let mut result = watch(context, us, peer);
+            result.number = earlier.wrapping_add(1);
+            record.save_or_log(system, &result);
+            return result;
+        }
+        if context.sleep(RESULT_INTERVAL) == SleepEnd::Interrupted {
+            return WatchResult::default();
+        }
+    }
+}
+
+fn watch(context: Context<'_>, us: &HostName, peer: &HostName) -> WatchResult {
+    let system = context.system;
+    let began_at = system.clock();
+    let remote = RemoteHost::new(system, us, peer);
+    let mut result = WatchResult::default();
+    let mut ping = None;
+    loop {
+        let cluster = cluster_status::view_of_host(system, peer);
+        if cluster == ClusterView::Quorum(PeerInCluster::Down) {
+            result.noted = note_stalled_resources(system, us, peer);
+        }
+        if !is_fence_expected(cluster, system.clock().saturating_sub(began_at)) {
+            return result;
+        }
+        let running = ping.get_or_insert_with(|| system.start_in_background(&remote.ping_call()));
+        if context.sleep(CLUSTER_INTERVAL) == SleepEnd::Interrupted {
+            return result;
+        }
+        if let Some(output) = running.try_result() {
+            if signs_of_life::record_if_responded(system, peer, &remote.parse_pong(output)) {
+                return WatchResult::default();
+            }
+            result.is_peer_silent = true;
+            ping = None;
+        }
+    }
+}
+
+/// Returns the resources that have got their note. If that fails, each handler writes its own.
+fn note_stalled_resources(
+    system: &dyn System,
+    us: &HostName,
+    peer: &HostName,
+) -> Vec<ResourceName> {
+    let drbd = cluster_drbd::read(system, us);
+    let mut resources = Vec::new();
+    for stall in stalls::find(&drbd) {
+        if stall.lost_links.iter().any(|link| link.leads_only_to(peer)) {
+            resources.push(stall.resource.clone());
+        }
+    }
+    match cluster_notes::note_old_data_of_all(system, us, peer, &resources) {
+        Ok(()) => resources,
+        Err(why) => {
+            system.log(&why.english());
+            Vec::new()
+        }
+    }
+}
