@@ -3,16 +3,17 @@
 //! Two UUIDs of a line are used. The *current* one names the data that the replica has now. The
 //! *bitmap* one names the generation at which a peer was left behind, and is zero if none was.
 //!
-//! * [`uuids`] and [`uuids_of_each`] ask about one peer, and return the UUIDs of each volume.
-//! * [`generations`] asks about all peers, and sums up each resource in a [`DataGeneration`].
+//! * [`uuids`] asks about one peer, and returns the UUIDs of each volume.
+//! * [`ReadAhead::generations`] asks about all peers, and sums up each resource.
 //! * [`begin_generation`] does not read UUIDs: it makes DRBD create a new current one.
 
 use super::argv::QUERY_TIMEOUT;
 use super::{DrbdError, not_understood, run_query, stdout_if_ok};
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
-use crate::core::drbd::{Peer, ResourceConfig};
+use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::words::names::ResourceName;
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, System};
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 /// DRBD 8.4 prints seven flags after the UUIDs, and DRBD 9 more.
@@ -25,96 +26,180 @@ const PEER_CONNECTED: usize = 11;
 /// How many resources are read at the same time.
 const AT_ONCE: usize = 8;
 
-/// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
+/// Answers that are read for all resources together, when the first one is needed. A report on the
+/// whole host would otherwise run `drbdadm` for each disk. The default has none.
+#[derive(Debug, Default)]
+pub(crate) struct ReadAhead {
+    resources: Vec<(ResourceConfig, Vec<Peer>)>,
+    /// By the operand that would print them.
+    answers: OnceCell<BTreeMap<String, String>>,
+}
+
+impl ReadAhead {
+    pub(crate) fn of(configs: &[ResourceConfig], replicas: &[Replica]) -> ReadAhead {
+        let mut ahead = ReadAhead::default();
+        for config in configs {
+            // One resource that cannot be read would spoil the call for all.
+            if let Some(replica) = replicas.iter().find(|it| it.resource == config.resource)
+                && replica.is_up()
+                && replica.peers.len() == config.peers.len()
+                && !replica.volumes.iter().any(|it| it.disk.is_lost())
+            {
+                ahead
+                    .resources
+                    .push((config.clone(), replica.peers.clone()));
+            }
+        }
+        ahead
+    }
+
+    /// drbdadm refuses a resource that is named twice, so each call asks about one peer of each.
+    /// Only their number tells whose the lines are. `None` if that is wrong, or a call fails.
+    fn read(&self, system: &dyn System) -> Option<BTreeMap<String, String>> {
+        let mut answers = BTreeMap::<String, String>::new();
+        for position in 0..self.resources.iter().map(|(_, peers)| peers.len()).max()? {
+            let mut wanted = Vec::new();
+            for (config, peers) in &self.resources {
+                wanted.extend(peers.get(position).map(|it| (config, operand(config, it))));
+            }
+            let call = get_gi_call(wanted.iter().map(|(_, operand)| operand.as_str()));
+            let text = run_query(system, &call).ok()?;
+            let mut lines = text.split_inclusive('\n');
+            for (config, operand) in wanted {
+                let answer: String = config
+                    .volumes
+                    .iter()
+                    .map(|_| lines.next())
+                    .collect::<Option<_>>()?;
+                if config.peers.len() > 1 {
+                    *answers.entry(config.resource.to_string()).or_default() += &answer;
+                }
+                answers.insert(operand, answer);
+            }
+            if lines.next().is_some() {
+                return None;
+            }
+        }
+        Some(answers)
+    }
+
+    /// What `get-gi` prints for each operand. What was not read ahead is asked for side by side.
+    fn ask(&self, system: &dyn System, operands: &[String]) -> Vec<Result<String, DrbdError>> {
+        if operands.is_empty() {
+            return Vec::new();
+        }
+        let known = self
+            .answers
+            .get_or_init(|| self.read(system).unwrap_or_default());
+        let unknown = operands.iter().filter(|it| !known.contains_key(*it));
+        let calls: Vec<Call> = unknown.map(|it| get_gi_call([it.as_str()])).collect();
+        let mut outputs = calls.iter().zip(system.run_all(&calls, AT_ONCE));
+        let mut answers = Vec::new();
+        for operand in operands {
+            if let Some(answer) = known.get(operand) {
+                answers.push(Ok(answer.clone()));
+            } else if let Some((call, output)) = outputs.next() {
+                answers.push(
+                    output
+                        .map_err(DrbdError::from)
+                        .and_then(|it| stdout_if_ok(call, it)),
+                );
+            }
+        }
+        answers
+    }
+
+    /// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
+    pub(crate) fn uuids(
+        &self,
+        system: &dyn System,
+        config: &ResourceConfig,
+        peer: &Peer,
+    ) -> Result<Vec<VolumeUuids>, DrbdError> {
+        self.uuids_of_each(system, &[(config, peer)]).remove(0)
+    }
+
+    /// Like [`ReadAhead::uuids`], for several resources.
+    pub(crate) fn uuids_of_each(
+        &self,
+        system: &dyn System,
+        wanted: &[(&ResourceConfig, &Peer)],
+    ) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
+        let operands = Vec::from_iter(wanted.iter().map(|(config, peer)| operand(config, peer)));
+        let answers = operands.iter().zip(self.ask(system, &operands));
+        let mut found = Vec::new();
+        for ((config, _), (operand, text)) in wanted.iter().zip(answers) {
+            found.push(text.and_then(|text| parse_volumes(config, operand, &text)));
+        }
+        found
+    }
+
+    /// The data generations of these resources. One that cannot be read is logged, and left out.
+    pub(crate) fn generations(
+        &self,
+        system: &dyn System,
+        names: &[ResourceName],
+    ) -> BTreeMap<ResourceName, DataGeneration> {
+        let operands = Vec::from_iter(names.iter().map(ResourceName::to_string));
+        let mut found = BTreeMap::new();
+        for (name, text) in names.iter().zip(self.ask(system, &operands)) {
+            match text.and_then(|text| parse_generation(name.as_str(), &text)) {
+                Ok(generation) => {
+                    found.insert(name.clone(), generation);
+                }
+                Err(why) => system.log(&why.to_string()),
+            }
+        }
+        found
+    }
+}
+
+/// Like [`ReadAhead::uuids`], as they are now.
 pub(crate) fn uuids(
     system: &dyn System,
     config: &ResourceConfig,
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
-    let call = get_gi_call(config, peer);
-    parse_volumes(config, &call, &run_query(system, &call)?)
+    ReadAhead::default().uuids(system, config, peer)
 }
 
-/// Like [`uuids`], for several resources side by side.
-pub(crate) fn uuids_of_each(
-    system: &dyn System,
-    wanted: &[(&ResourceConfig, &Peer)],
-) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
-    let calls: Vec<Call> = wanted
-        .iter()
-        .map(|(config, peer)| get_gi_call(config, peer))
-        .collect();
-    let outputs = system.run_all(&calls, AT_ONCE);
-    let mut found = Vec::new();
-    for (((config, _), call), output) in wanted.iter().zip(&calls).zip(outputs) {
-        let text = output
-            .map_err(DrbdError::from)
-            .and_then(|output| stdout_if_ok(call, output));
-        found.push(text.and_then(|text| parse_volumes(config, call, &text)));
-    }
-    found
-}
-
-/// The call for one peer. The peer is named only if the resource has several.
-fn get_gi_call(config: &ResourceConfig, peer: &Peer) -> Call {
-    let target = if config.peers.len() > 1 {
+/// The peer is named only if the resource has several.
+fn operand(config: &ResourceConfig, peer: &Peer) -> String {
+    if config.peers.len() > 1 {
         config.resource_and_host_operand(&peer.name)
     } else {
         config.resource.to_string()
-    };
-    Call::new("drbdadm", ["get-gi", &target]).with_time_limit(QUERY_TIMEOUT)
+    }
+}
+
+fn get_gi_call<'a>(operands: impl IntoIterator<Item = &'a str>) -> Call {
+    Call::new("drbdadm", ["get-gi"].into_iter().chain(operands)).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// Parses the output for one peer, which must have a line for each volume of the resource.
 fn parse_volumes(
     config: &ResourceConfig,
-    call: &Call,
+    operand: &str,
     text: &str,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(parse_line).collect();
     volumes
         .filter(|volumes| volumes.len() == config.volumes.len())
-        .ok_or_else(|| not_understood(&call.to_string(), text.trim()))
-}
-
-/// The data generations of these resources. One that cannot be read is logged, and left out.
-pub(crate) fn generations(
-    system: &dyn System,
-    names: &[ResourceName],
-) -> BTreeMap<ResourceName, DataGeneration> {
-    let mut found = BTreeMap::new();
-    if names.is_empty() {
-        return found;
-    }
-    let calls: Vec<Call> = names
-        .iter()
-        .map(|name| Call::new("drbdadm", ["get-gi", name.as_str()]).with_time_limit(QUERY_TIMEOUT))
-        .collect();
-    let outputs = system.run_all(&calls, AT_ONCE);
-    for ((name, call), output) in names.iter().zip(&calls).zip(outputs) {
-        match parse_generation(call, output) {
-            Ok(generation) => {
-                found.insert(name.clone(), generation);
-            }
-            Err(why) => system.log(&why.to_string()),
-        }
-    }
-    found
+        .ok_or_else(|| not_understood(&get_gi_call([operand]).to_string(), text.trim()))
 }
 
 /// Reads the lines of a whole resource: one for each volume and peer.
-fn parse_generation(
-    call: &Call,
-    output: Result<Output, CallError>,
-) -> Result<DataGeneration, DrbdError> {
-    let text = stdout_if_ok(call, output?)?;
+fn parse_generation(operand: &str, text: &str) -> Result<DataGeneration, DrbdError> {
     let volumes: Option<Vec<VolumeUuids>> = text
         .lines()
         .map(parse_line_ignoring_connected_bitmap)
         .collect();
     match volumes {
         Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
-        _ => Err(not_understood(&call.to_string(), text.trim())),
+        _ => Err(not_understood(
+            &get_gi_call([operand]).to_string(),
+            text.trim(),
+        )),
     }
 }
 

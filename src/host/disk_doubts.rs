@@ -14,6 +14,7 @@ use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
 use crate::core::words::names::{DomuName, HostName, unique};
+use crate::drbd::get_gi::ReadAhead;
 use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
@@ -66,7 +67,14 @@ pub(crate) fn old_data_doubts(
         if let (Some(replica), Some(file)) =
             (drbd.kernel_replica(name), drbd.configured_resource(name))
         {
-            found.extend(old_data_doubt_of(system, domu, replica, file, others));
+            found.extend(old_data_doubt_of(
+                system,
+                &drbd.metadata,
+                domu,
+                replica,
+                file,
+                others,
+            ));
         }
     }
     found
@@ -77,6 +85,7 @@ pub(crate) fn old_data_doubts(
 /// once all disks have newer data.
 pub(crate) fn old_data_doubt_of(
     system: &dyn System,
+    metadata: &ReadAhead,
     domu: &DomuName,
     replica: &Replica,
     file: &ResourceConfig,
@@ -92,7 +101,7 @@ pub(crate) fn old_data_doubt_of(
     for fork in all_notes.flat_map(|it| &it.forks) {
         noted.extend(fork.abandoned_by(&noted));
     }
-    let old = match generations::find_abandoned_data(system, replica, file, &noted) {
+    let old = match generations::find_abandoned_data(system, metadata, replica, file, &noted) {
         Ok(old) => old,
         Err(why) => {
             let why = why.to_string();

@@ -243,5 +243,7 @@ fn is_secondary_with_usable_disk(peer: &Peer) -> bool {
 }
 
 fn generation(system: &dyn System, name: &ResourceName) -> Option<DataGeneration> {
-    get_gi::generations(system, slice::from_ref(name)).remove(name)
+    get_gi::ReadAhead::default()
+        .generations(system, slice::from_ref(name))
+        .remove(name)
 }

@@ -25,6 +25,7 @@ use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, join};
+use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
@@ -33,6 +34,7 @@ use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use domus::default_listed_domus;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// This host as a fleet whose other hosts were not asked.
@@ -81,10 +83,14 @@ impl LocalStatus {
     /// Takes the inventory of what is in `scope`.
     fn without_snapshots(
         context: Context<'_>,
-        host_state: HostState,
+        mut host_state: HostState,
         mut listed: Vec<DomuName>,
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
+        let drbd = &mut host_state.drbd;
+        if scope.domus.is_empty() && drbd.replicas.len() > 1 {
+            drbd.metadata = Rc::new(ReadAhead::of(&drbd.conf.resources, &drbd.replicas));
+        }
         let asker = None;
         let mut inventory =
             own_inventory::from_host_state(context, host_state.clone(), scope, asker)?;

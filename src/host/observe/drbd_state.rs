@@ -4,6 +4,7 @@
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::words::names::{HostName, ResourceName};
+use crate::drbd::get_gi::ReadAhead;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;
@@ -11,6 +12,7 @@ use crate::host::store::growing_disks;
 use crate::system::{CallError, Output, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// DRBD on this host: drbd.conf, and the resources in the kernel.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +25,8 @@ pub(crate) struct DrbdState {
     pub replicas: Vec<Replica>,
     /// What could not be read, and why.
     pub read_errors: Vec<String>,
+    /// The way to the UUIDs. Only in a report on the whole host are they read ahead, and kept.
+    pub metadata: Rc<ReadAhead>,
 }
 
 /// Reads drbd.conf and asks the kernel.
@@ -67,6 +71,7 @@ pub(crate) fn parse_drbd_conf(
         conf,
         replicas: vec![],
         read_errors,
+        metadata: Rc::default(),
     }
 }
 
@@ -95,6 +100,7 @@ impl DrbdState {
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
     pub(crate) fn with_current_replicas(mut self, system: &dyn System) -> DrbdState {
+        self.metadata = Rc::default();
         match self.query_replicas(system) {
             Ok(replicas) => self.replicas = replicas,
             Err(why) => {

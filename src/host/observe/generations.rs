@@ -9,7 +9,8 @@ use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::names::unique;
-use crate::drbd::{DrbdError, get_gi};
+use crate::drbd::DrbdError;
+use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 
@@ -24,7 +25,7 @@ impl DrbdState {
         let mut wanted: Vec<&mut Replica> = replicas.into_iter().collect();
         wanted.retain(|replica| self.needs_data_generation(replica));
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
-        let generations = get_gi::generations(system, &names);
+        let generations = self.metadata.generations(system, &names);
         for replica in wanted {
             replica.data_generation = generations.get(&replica.resource).cloned();
         }
@@ -42,6 +43,7 @@ impl DrbdState {
 /// returns that note. No program is run unless there is a note for its resource.
 pub(crate) fn find_abandoned_data<'a>(
     system: &dyn System,
+    metadata: &ReadAhead,
     replica: &Replica,
     configured: &ResourceConfig,
     noted: &'a [AbandonedData],
@@ -57,7 +59,7 @@ pub(crate) fn find_abandoned_data<'a>(
     let Some(peer) = replica.peers.first() else {
         return Ok(None);
     };
-    let volumes = get_gi::uuids(system, configured, peer)?;
+    let volumes = metadata.uuids(system, configured, peer)?;
     Ok(noted
         .into_iter()
         .find(|old| old.uuids.is_current_in(&volumes)))
@@ -65,13 +67,21 @@ pub(crate) fn find_abandoned_data<'a>(
 
 /// The *old data* of a domU: the abandoned data, by the notes of this host, that one of its disks
 /// holds again. What cannot be read is left for a start to report.
-pub(super) fn old_data_of_domu(system: &dyn System, snapshot: &DomuSnapshot) -> Vec<AbandonedData> {
+pub(super) fn old_data_of_domu(
+    system: &dyn System,
+    metadata: &ReadAhead,
+    snapshot: &DomuSnapshot,
+) -> Vec<AbandonedData> {
     let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
     for resource in snapshot.all_replicas() {
-        if let Ok(Some(old)) =
-            find_abandoned_data(system, &resource.replica, &resource.configured, noted)
-        {
+        if let Ok(Some(old)) = find_abandoned_data(
+            system,
+            metadata,
+            &resource.replica,
+            &resource.configured,
+            noted,
+        ) {
             found.push(old.clone());
         }
     }

@@ -190,6 +190,13 @@ impl<'a> NewDisk<'a> {
         let (replica, config) = (&self.resource.replica, &self.resource.configured);
         // This script asks no other host, so only the notes of this one count.
         let snapshots_of_others = &[];
-        disk_doubts::old_data_doubt_of(self.system, domu, replica, config, snapshots_of_others)
+        disk_doubts::old_data_doubt_of(
+            self.system,
+            &Default::default(),
+            domu,
+            replica,
+            config,
+            snapshots_of_others,
+        )
     }
 }

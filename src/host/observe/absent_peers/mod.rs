@@ -13,7 +13,7 @@ use crate::core::drbd::{Disk, DrbdVersion, Peer, ResourceConfig};
 use crate::core::stored::absence::AbsentPeer;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::words::names::{HostName, ResourceName};
-use crate::drbd::{DrbdError, get_gi};
+use crate::drbd::DrbdError;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
 use crate::system::System;
@@ -54,7 +54,7 @@ impl DrbdState {
             .iter()
             .filter_map(|name| self.get_gi_arguments(name, host))
             .collect();
-        let answers = get_gi::uuids_of_each(system, &wanted);
+        let answers = self.metadata.uuids_of_each(system, &wanted);
         let mut found = BTreeMap::new();
         for ((config, _), answer) in wanted.iter().zip(answers) {
             let peer = from_get_gi_answer(system, &config.resource, host, answer);
@@ -82,7 +82,12 @@ impl DrbdState {
         host: &HostName,
     ) -> Option<AbsentPeer> {
         let (config, peer) = self.get_gi_arguments(name, host)?;
-        from_get_gi_answer(system, name, host, get_gi::uuids(system, config, peer))
+        from_get_gi_answer(
+            system,
+            name,
+            host,
+            self.metadata.uuids(system, config, peer),
+        )
     }
 
     /// What `get-gi` needs to read the metadata about a host: the resource as drbd.conf has it, and

@@ -204,7 +204,8 @@ impl HostState {
     ) {
         // A command that holds the domU's lock may be changing its disks.
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
-            snapshot.old_data = generations::old_data_of_domu(system, snapshot);
+            snapshot.old_data =
+                generations::old_data_of_domu(system, &self.drbd.metadata, snapshot);
         }
         if snapshot.seems_stopped_everywhere() {
             snapshot.uncompared_disks = uncompared_disks(system, &self.drbd, snapshot);

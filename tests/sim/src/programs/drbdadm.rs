@@ -158,7 +158,19 @@ fn targets(
     let all = f.resources.iter().filter(|r| r.is_in_file_of(host));
     let all: Vec<&Resource> = all.collect();
     let mut targets = Vec::new();
-    for word in operands {
+    for (at, word) in operands.iter().enumerate() {
+        // As drbdadm 9.22: the first peer that is named hides the others of its resource.
+        if let Some((resource, peer)) = word.split_once(':')
+            && command == "get-gi"
+            && operands[..at]
+                .iter()
+                .any(|it| it.starts_with(&format!("{resource}:")))
+        {
+            return Err(Printed::fail(
+                1,
+                format!("Connection '{peer}' has the ignore flag set\n"),
+            ));
+        }
         match *word {
             "all" => targets.extend(all.iter().map(|r| Target {
                 resource: r.name.clone(),
