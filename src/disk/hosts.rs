@@ -206,6 +206,7 @@ impl<'a> DiskHosts<'a> {
             known.configs = earlier.configs;
             known.kept_domus = earlier.kept_domus;
             known.domus = earlier.domus;
+            known.takes_lists = earlier.takes_lists;
             known.data_of_disks = earlier.data_of_disks;
         }
     }

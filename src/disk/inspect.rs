@@ -14,6 +14,7 @@ use crate::core::drbd::{ConfiguredVolume, Disk, DrbdVersion};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::words::size::Size;
+use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
 use crate::host::act::services::{exists, read};
@@ -32,6 +33,7 @@ use crate::host::store::{
 use crate::msg;
 use crate::peer::root_program::program_here;
 use crate::peer::ssh;
+use crate::standby::own_list;
 use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -68,6 +70,7 @@ pub(super) fn inspect(
         last_fills: BTreeMap::new(),
         connections: BTreeMap::new(),
         can_rehearse: true,
+        takes_lists: false,
         is_in_maintenance: maintenance::description(system).is_some(),
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
@@ -283,7 +286,15 @@ fn add_domus(
     let state = host_state(system, context.toolstack)?;
     if with_records {
         let of_jobs = host.jobs.iter().flat_map(|job| job.domus.clone());
-        host.domus = Some(replica_move::records(system, &state, of_jobs)?);
+        let mut domus = replica_move::records(system, &state, of_jobs)?;
+        // The saved list is old on a host without keys, or without a living standby.
+        if let Ok((list, _)) = own_list::build(system, &state, state.own_list(system)) {
+            for (domu, records) in &mut domus {
+                records.listed = list.current_record(domu).cloned();
+            }
+        }
+        host.domus = Some(domus);
+        host.takes_lists = state.toolstack == Toolstack::Xl;
         host.data_of_disks = Some(data_of_disks(system, &state.drbd, host));
     }
     host.configs = state.all_configs(system).to_vec();

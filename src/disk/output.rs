@@ -59,8 +59,16 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
         if let DiskWork::Grow(size) = job.work {
             print_risks_of_growing(context, job, size, survey);
         }
-        if matches!(&job.work, DiskWork::Move(it) if !it.is_cleanup)
-            && job.staying_sites().filter(|it| it.has_disks()).count() == 1
+        if matches!(&job.work, DiskWork::Move(it) if it.is_reduction()) {
+            context.out(msg!("  {}", effect_on_quorum(job, survey)));
+        }
+        if matches!(&job.work, DiskWork::Move(it) if it.new_host().is_some())
+            && survey
+                .needed_staying_sites(job)
+                .iter()
+                .filter(|it| it.has_disks())
+                .count()
+                == 1
         {
             context.out(msg!(
                 "  Until the resync has ended, {} has only one good copy.",
@@ -87,6 +95,18 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             .console
             .print_with_advice(To::Err, &what, &why.advice, ADVICE_INDENT);
     }
+}
+
+fn effect_on_quorum(job: &DiskJob, survey: &Survey) -> Message {
+    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
+    let mut layouts = hosts.filter_map(|it| it.own_layout(&job.resource));
+    if layouts.any(|it| it.quorum.is_some()) {
+        return msg!(
+            "With two replicas, {} loses its quorum when either host fails. Its domU then freezes, and cannot be failed over. Add a tiebreaker, or turn the quorum off.",
+            job.resource
+        );
+    }
+    msg!("Two replicas remain, which is too few for a quorum.")
 }
 
 pub(super) fn line_about_config((host, step): &DiskTask) -> Option<Message> {
@@ -192,6 +212,11 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
                 from.host
             )
         }
+        DiskWork::Move(it) if it.is_reduction() => msg!(
+            "Give up the replica of {} on {}, since no other host can take it:",
+            resource,
+            it.from.host
+        ),
         DiskWork::Move(Relocation { from, to, .. }) if survey.find(&from.host).is_none() => {
             msg!(
                 "Replace the replica of {} on {}, which does not answer, by one on {}:",
@@ -333,7 +358,8 @@ pub(super) fn print_what_is_left(context: Context<'_>, plan: &DiskPlan, survey: 
 }
 
 fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<Message> {
-    let (from, to) = (&relocation.from.host, &relocation.to);
+    let from = &relocation.from.host;
+    let to = &job.site(&relocation.to).unwrap_or(&job.sites[0]).host;
     let mut notes = Vec::new();
     let is_set_up = missing_setup(job, survey).is_none() && !relocation.is_cleanup;
     for domu in without_config_on(to, job, survey) {
@@ -393,8 +419,8 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
             }
         }
     }
-    if survey.find(from).is_none() {
-        notes.push(Advice::If(msg!("{} is up again", from), job.command.clone()).to_message());
+    for host in job.hosts().iter().filter(|it| survey.find(it).is_none()) {
+        notes.push(Advice::If(msg!("{} is up again", host), job.command.clone()).to_message());
     }
     notes
 }

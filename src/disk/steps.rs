@@ -6,7 +6,7 @@ use super::inspect::{
 };
 use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::disk::edit::{FileChange, FileText};
-use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::busy_domu;
 use crate::core::disk::volume::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::drbd::layout::ConfLayout;
@@ -53,6 +53,13 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
         DiskStep::WriteConf(change) => {
             old_hosts::remember(system, job, true)?;
+            // Otherwise the metadata keeps its bitmap and its vote. This needs the old drbd.conf.
+            if let DiskWork::Move(relocation) = &job.work
+                && relocation.is_reduction()
+            {
+                let peer = format!("{}:{}", job.resource, relocation.from.host);
+                here.run("drbdadm", &["forget-peer", &peer])?;
+            }
             here.write_conf(change)
         }
         DiskStep::WriteTable(change) => here.write_file(change),

@@ -81,9 +81,9 @@ fn carry_out(
             changed.push(host.clone());
         }
         if let Some(job) = &removal.successor {
-            for host in job.hosts() {
+            for site in hosts.survey.needed_sites(job) {
                 hosts
-                    .order(&host, &DiskOrder::Save(vec![job.clone()]))
+                    .order(&site.host, &DiskOrder::Save(vec![job.clone()]))
                     .map_err(failed)?;
             }
         }

@@ -55,8 +55,8 @@ pub(super) fn warnings(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Vec<Message> {
         let DiskWork::Move(relocation) = &job.work else {
             continue;
         };
-        let target = hosts.survey.find(&relocation.to);
-        if relocation.is_cleanup || target.is_none_or(|it| it.domus.is_none()) {
+        let target = relocation.new_host().and_then(|it| hosts.survey.find(it));
+        if target.is_none_or(|it| it.domus.is_none()) {
             continue;
         }
         for domu in &job.domus {

@@ -39,7 +39,7 @@ pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Command
         if *is_resumed || job.new_sites().count() == 0 || matches!(job.work, DiskWork::Rebuild(_)) {
             continue;
         }
-        for site in &job.sites {
+        for site in hosts.survey.needed_sites(job) {
             let others = job
                 .new_sites()
                 .filter(|it| it.host != site.host)
@@ -159,7 +159,7 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         hosts.survey.run_notes.presumed_verifies.insert(job.id);
     }
     // The question may have been open for long, and so may the jobs before this one.
-    hosts.refresh(&job.hosts(), job.leaving_site().is_some())?;
+    hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
     let mut done: Vec<Vec<DiskTask>> = Vec::new();
     while let Some(tasks) = await_tasks(hosts, job)? {
         if done.iter().filter(|earlier| **earlier == tasks).count() == MAX_ATTEMPTS {
@@ -178,6 +178,9 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
     let has_old_host_left = job
         .leaving_site()
         .is_some_and(|it| hosts.survey.find(&it.host).is_some());
+    // A dead host that keeps its replica has the old drbd.conf, so the move stays open for it.
+    let is_conf_owed =
+        job.leaving_site().is_some() && !job.is_cleanup() && hosts.survey.does_without_a_host(job);
     let order = DiskOrder::Finish {
         job: Box::new(job.clone()),
         has_old_host_left,
@@ -188,6 +191,10 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         .filter(|host| hosts.survey.find(host).is_some())
     {
         hosts.order(host, &order).map_err(failed)?;
+        if is_conf_owed && job.site(host).is_some() {
+            let save = DiskOrder::Save(vec![job.clone()]);
+            hosts.order(host, &save).map_err(failed)?;
+        }
     }
     for host in &mut hosts.survey.hosts {
         host.jobs.retain(|saved| saved.id != job.id);
@@ -223,13 +230,17 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
         let (obstacle, limit) = match next_step(job, &hosts.survey) {
             Ok(NextStep::Done) => return Ok(None),
             Ok(NextStep::Do(tasks)) => return Ok(Some(tasks)),
+            Ok(NextStep::Brief(tasks)) => {
+                hosts.survey.run_notes.briefed.insert(job.id);
+                return Ok(Some(tasks));
+            }
             Ok(NextStep::Verify) => {
                 verify::settle(hosts, job)?;
                 last_progress = system.clock();
                 continue;
             }
             Ok(NextStep::SendLists(standby)) => {
-                for site in job.staying_sites() {
+                for site in hosts.survey.needed_staying_sites(job) {
                     let order = DiskOrder::SendLists;
                     hosts.order(&site.host, &order).map_err(failed)?;
                 }

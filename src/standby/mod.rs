@@ -11,7 +11,7 @@
 pub(crate) mod configs;
 pub(crate) mod copies;
 mod former;
-mod own_list;
+pub(crate) mod own_list;
 pub(crate) mod receive;
 pub(crate) mod restore;
 pub(crate) mod send;

@@ -25,7 +25,7 @@ use std::path::Path;
 
 /// Builds the list that replaces `previous`. Also returns the texts of the configs that could be
 /// read.
-pub(super) fn build(
+pub(crate) fn build(
     system: &dyn System,
     host_state: &HostState,
     previous: &DomuList,

@@ -2,11 +2,12 @@
 
 use super::cancel_move::{give_up_owed_rebuild, settle_old_host, take_back_move};
 use super::checks::how_to_finish;
+use super::domus::unbriefing;
 use super::job::{DiskJob, DiskWork};
 use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
-use super::survey::Survey;
+use super::survey::{HostDisks, Survey};
 use super::volume::VolumeName;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -140,12 +141,27 @@ fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> R
         let Some(host) = survey.find(&site.host) else {
             continue;
         };
+        if job.leaving_site().is_some() {
+            if may_be_filled(job, host) {
+                continue;
+            }
+            removal.loose_ends.extend(unbriefing(job, host));
+        }
         let volumes = site.volumes.iter();
         let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
         volumes.retain(|name| host.volume(name).is_some_and(|it| it.was_made_by(job.id)));
         removal.take_from(host, volumes, has_final_conf(job, host))?;
     }
     Ok(())
+}
+
+/// A new replica whose source has died after the resync is all that is left of the disk.
+fn may_be_filled(job: &DiskJob, host: &HostDisks) -> bool {
+    let replica = host.replica(&job.resource);
+    let mut volumes = replica.into_iter().flat_map(|it| &it.volumes);
+    has_final_conf(job, host)
+        && (volumes.any(|it| !it.disk.is_unusable())
+            || host.with_unused_metadata.contains(&job.resource))
 }
 
 /// The metadata of an extended volume is not at its end until DRBD has grown too.

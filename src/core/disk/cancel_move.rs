@@ -10,6 +10,7 @@ use super::relocate::permit;
 use super::removal::Removal;
 use super::survey::Survey;
 use super::volume::VolumeName;
+use crate::core::drbd::layout::Site;
 use crate::core::stored::notes;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -27,12 +28,19 @@ pub(super) fn take_back_move(
     // A staying host changes nothing before the old one has left.
     let is_untouched = old.is_some_and(|it| it.own_layout(resource).is_some())
         && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
-    for site in job.staying_sites() {
-        if !(is_untouched && survey.counts_as_dead(&site.host)) {
+    let mut sources = job.staying_sites().filter(|it| it.has_disks());
+    if !sources.all(|it| survey.counts_as_dead(&it.host)) {
+        for site in survey.needed_staying_sites(job) {
             survey.host(&site.host)?;
         }
+    } else if !is_untouched {
+        // Nothing is left to go back to, and the old volumes stay in reserve.
+        return leave_volumes(job, &relocation.from, removal, survey);
     }
     if has_given_up(job, from, survey) {
+        if relocation.is_reduction() {
+            return Err(msg!("{} has given up its replica already", from).into());
+        }
         let onward = OwnCommand::MoveDisk {
             name: resource.as_str(),
             from: to,
@@ -100,7 +108,7 @@ pub(super) fn settle_old_host(
     else {
         return Ok(());
     };
-    for site in job.staying_sites() {
+    for site in survey.needed_staying_sites(job) {
         survey.host(&site.host)?;
     }
     match permit(job, from, survey) {
@@ -151,10 +159,23 @@ pub(super) fn give_up_owed_rebuild(
         )
         .into());
     }
-    let Some(there) = there else {
+    match job.site(host) {
+        Some(site) => leave_volumes(job, site, removal, survey),
+        None => Ok(()),
+    }
+}
+
+/// Renames the volumes of a replica that has left DRBD.
+fn leave_volumes(
+    job: &DiskJob,
+    site: &Site,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let Some(there) = survey.find(&site.host) else {
         return Ok(());
     };
-    let volumes = job.new_sites().flat_map(|site| &site.volumes);
+    let volumes = site.volumes.iter();
     let mut names = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
     names.retain(|name| there.can_leave_behind(name, job.id) && !there.is_below_drbd(name));
     let is_defined = false;

@@ -77,7 +77,8 @@ pub(super) fn check_hosts(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
         if let Some(other) = clashing_job(job, &host.host, &host.jobs) {
             return Err(unfinished(other, survey));
         }
-        for other in job.sites.iter().filter(|site| site.host != new.host) {
+        let others = survey.needed_sites(job).into_iter();
+        for other in others.filter(|site| site.host != new.host) {
             check_are_alike(host, survey.host(&other.host)?)?;
             let (own, theirs) = (new.address.ip(), other.address.ip());
             if own == theirs || own.is_ipv4() != theirs.is_ipv4() {

@@ -1,7 +1,7 @@
 //! Turns what a move changes for each of its domUs into steps. [`ReplicaMove`] decides on that.
 
 use super::edit::FileChange;
-use super::job::{DiskJob, DiskStep, DiskTask, Relocation};
+use super::job::{DiskJob, DiskStep, DiskTask, NextStep, Relocation};
 use super::permit::has_given_up;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::config::migrate_tab;
@@ -20,7 +20,8 @@ fn move_of<'a>(
     survey: &'a Survey,
 ) -> Option<ReplicaMove<'a>> {
     let mut staying = Vec::new();
-    for site in job.staying_sites().filter(|site| site.has_disks()) {
+    let sites = survey.needed_staying_sites(job).into_iter();
+    for site in sites.filter(|site| site.has_disks()) {
         staying.push(survey.find(&site.host)?.domu(domu)?);
     }
     let on = |host: &HostName| survey.find(host)?.domu(domu);
@@ -42,7 +43,7 @@ fn move_of<'a>(
         from: &relocation.from.host,
         former: former.filter(has_same_guest),
         staying,
-        new: on(&relocation.to).filter(|it| !relocation.is_cleanup && has_same_guest(it)),
+        new: relocation.new_host().and_then(on).filter(has_same_guest),
         is_cleanup: relocation.is_cleanup,
         is_given_up: has_given_up(job, &relocation.from.host, survey),
     };
@@ -187,15 +188,41 @@ pub(super) fn rest_of_home_tasks(
     }
 }
 
-pub(super) fn new_host_tasks(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Vec<DiskTask> {
-    let moves = moves_of(job, relocation, survey);
-    moves
-        .flat_map(|event| possible_tasks(event.domu, event.writes_for_new_host(), survey))
-        .collect()
+/// Gives the host of a new replica the domUs whose last disk that is. It may have no keys yet.
+pub(super) fn briefing(job: &DiskJob, survey: &Survey) -> Option<NextStep> {
+    let target = survey.find(&job.new_sites().find(|site| site.has_disks())?.host)?;
+    let staying = Vec::from_iter(job.staying_sites().filter_map(|it| survey.find(&it.host)));
+    let mut tasks = Vec::new();
+    for domu in &job.domus {
+        let hosts = staying.iter();
+        let mut lacking = hosts.flat_map(|host| disks_left_to_move(domu, &target.host, host));
+        if lacking.any(|name| *name != job.resource) {
+            continue;
+        }
+        let others = Vec::from_iter(staying.iter().filter_map(|it| it.domu(domu)));
+        let mut writes = target
+            .domu(domu)?
+            .writes_for_new_replica(&job.resource, others);
+        writes.retain(|(_, it)| target.takes_lists || matches!(it, MoveWrite::Placement(_)));
+        tasks.extend(possible_tasks(domu, writes, survey));
+    }
+    let is_due = !tasks.is_empty() && !survey.run_notes.briefed.contains(&job.id);
+    is_due.then_some(NextStep::Brief(tasks))
+}
+
+/// Takes that back for a cancelled move, unless the host has another disk of the domU.
+pub(super) fn unbriefing(job: &DiskJob, target: &HostDisks) -> Vec<DiskTask> {
+    let mut tasks = Vec::new();
+    for domu in job.domus.iter().filter(|_| target.takes_lists) {
+        let config = target.domu(domu).and_then(|it| it.records.config.as_ref());
+        if config
+            .is_some_and(|it| it.is_copy() && it.resources.iter().all(|it| *it == job.resource))
+        {
+            let forget = DiskStep::WriteRecord(domu.clone(), MoveWrite::Forget);
+            tasks.push((target.host.clone(), forget));
+        }
+    }
+    tasks
 }
 
 /// The steps for one domU of which the old host has no disk left.
@@ -303,7 +330,7 @@ pub(super) fn table_changes(
     survey: &Survey,
 ) -> Result<Vec<(HostName, FileChange)>, Note> {
     let mut changes = Vec::new();
-    for site in job.staying_sites() {
+    for site in survey.needed_staying_sites(job) {
         let host = survey.host(&site.host)?;
         // After a move without the old host, the new one may be the home by now.
         let others = job.sites.iter().map(|it| &it.host);

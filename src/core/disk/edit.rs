@@ -146,6 +146,39 @@ impl FileText {
         Some(FileText(with_replacements(&self.0, replacements)))
     }
 
+    /// The file without the section and the connections of a host.
+    pub(crate) fn without_host(
+        &self,
+        resource: &ResourceName,
+        host: &HostName,
+    ) -> Option<FileText> {
+        let is_about_it = |it: &Statement<'_>| {
+            ["on", "host"].contains(&it.word(0)) && it.word(1) == host.as_str()
+        };
+        let mut places = Vec::new();
+        for statement in &self.statement_of(resource)?.inner {
+            let all = statement.with_descendants();
+            if all.iter().any(|it| is_about_it(it)) {
+                places.push(statement.place.clone());
+            }
+            let meshes = all.iter().filter(|it| it.word(0) == "hosts");
+            let names = meshes.flat_map(|it| &it.words[1..]);
+            places.extend(
+                names
+                    .filter(|it| it.text == host.as_str())
+                    .map(|it| it.place.clone()),
+            );
+        }
+        let with_indent = |place: Range<usize>| {
+            let start = self.0[..place.start].trim_end_matches([' ', '\t']).len();
+            let has_own_line =
+                self.0[..start].ends_with('\n') && self.0[place.end..].starts_with('\n');
+            (start..place.end + usize::from(has_own_line), String::new())
+        };
+        let removals = places.into_iter().map(with_indent).collect();
+        Some(FileText(with_replacements(&self.0, removals)))
+    }
+
     pub(crate) fn has_faulty_entry(&self, domu: &DomuName) -> bool {
         let table = migrate_tab::parse(&self.decoded());
         table.faulty_line(domu).is_some()

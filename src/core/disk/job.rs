@@ -76,6 +76,7 @@ impl DiskImage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Relocation {
     pub from: Site,
+    /// It is the old host if none takes its place, a job that older releases refuse to go on with.
     pub to: HostName,
     /// The replica has moved while its old host was dead, and only that host is left to clean up.
     pub is_cleanup: bool,
@@ -84,10 +85,24 @@ pub(crate) struct Relocation {
     pub accepts_old_data: bool,
 }
 
+impl Relocation {
+    /// Whether one of three replicas is given up.
+    pub(crate) fn is_reduction(&self) -> bool {
+        self.to == self.from.host
+    }
+
+    /// The host that gets a replica.
+    pub(crate) fn new_host(&self) -> Option<&HostName> {
+        (!self.is_cleanup && !self.is_reduction()).then_some(&self.to)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NextStep {
     /// In this order.
     Do(Vec<DiskTask>),
+    /// The same once in each run, because a host does not show lists before it has their disks.
+    Brief(Vec<DiskTask>),
     /// DRBD is resynchronising.
     Resync {
         kib_left: u64,
@@ -186,6 +201,10 @@ impl DiskJob {
         }
     }
 
+    pub(crate) fn replaces_a_replica(&self) -> bool {
+        matches!(self.work, DiskWork::Move(_) | DiskWork::Rebuild(_))
+    }
+
     pub(crate) fn accepts_old_data(&self) -> bool {
         matches!(&self.work, DiskWork::Move(it) if it.accepts_old_data)
     }
@@ -199,7 +218,7 @@ impl DiskJob {
         match &self.work {
             DiskWork::Add(_) => true,
             DiskWork::Grow(_) => false,
-            DiskWork::Move(relocation) => !relocation.is_cleanup && relocation.to == site.host,
+            DiskWork::Move(relocation) => relocation.new_host() == Some(&site.host),
             DiskWork::Rebuild(host) => *host == site.host,
         }
     }

@@ -18,7 +18,7 @@ const FILL_BYTES: u64 = 1024 * MIB;
 /// The steps that the volumes of the new replicas still need.
 pub(super) fn volume_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
     let mut tasks = Vec::new();
-    for site in job.new_sites() {
+    for site in job.new_sites().filter(|site| site.has_disks()) {
         let steps = volume_steps(job, site, survey)?.into_iter();
         tasks.extend(steps.map(|step| (site.host.clone(), step)));
     }
@@ -150,16 +150,11 @@ pub(super) fn check_source(
     is_good: fn(&Replica) -> bool,
 ) -> Result<(), Note> {
     let mut has_source = false;
-    for site in job.staying_sites() {
+    let staying = survey.needed_staying_sites(job);
+    for site in &staying {
         let host = survey.host(&site.host)?;
         has_source |= is_good(host.running_replica(&job.resource)?);
-        let is_to_staying =
-            |link: &DrbdLink<'_>| job.staying_sites().any(|it| link.leads_to(&it.host));
-        if host
-            .links(&job.resource)
-            .iter()
-            .any(|link| is_to_staying(link) && !link.is_connected())
-        {
+        if is_cut_off(host, job, &staying) {
             return Err(host.state_as_obstacle(&job.resource));
         }
     }
@@ -168,6 +163,12 @@ pub(super) fn check_source(
     } else {
         Err(no_source(job))
     }
+}
+
+fn is_cut_off(host: &HostDisks, job: &DiskJob, peers: &[&Site]) -> bool {
+    let is_to_peer = |link: &DrbdLink<'_>| peers.iter().any(|it| link.leads_to(&it.host));
+    let links = host.links(&job.resource);
+    links.iter().any(|it| is_to_peer(it) && !it.is_connected())
 }
 
 fn no_source(job: &DiskJob) -> Note {
@@ -185,7 +186,7 @@ pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTa
     let mut may_have_changes = false;
     for site in job.new_sites() {
         let host = survey.host(&site.host)?;
-        if !host.has_all_disks_attached(resource) {
+        if !host.has_brought_up(resource, site) {
             tasks.push((site.host.clone(), DiskStep::Adjust));
         }
         let mut volumes = host
@@ -197,7 +198,7 @@ pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTa
     if !tasks.is_empty() {
         return Ok(tasks);
     }
-    for site in &job.sites {
+    for site in survey.needed_sites(job) {
         let host = survey.host(&site.host)?;
         if !is_apart(host) {
             continue;
@@ -242,19 +243,27 @@ pub(super) fn demotions(job: &DiskJob, survey: &Survey) -> Vec<DiskTask> {
         .collect()
 }
 
-/// Done when these sites are connected and UpToDate.
+/// Done when these sites are connected and UpToDate. A tiebreaker counts only if it is new.
 pub(super) fn await_resync<'a>(
     job: &DiskJob,
     sites: impl IntoIterator<Item = &'a Site>,
     survey: &Survey,
 ) -> Result<NextStep, Note> {
-    for site in sites.into_iter().filter(|site| site.has_disks()) {
+    for site in sites
+        .into_iter()
+        .filter(|it| it.has_disks() || job.is_new(it))
+    {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(&job.resource)?;
         if let Some(resync) = resync_of(replica) {
             return Ok(resync);
         }
-        if !replica.is_connected() || !replica.is_up_to_date() {
+        let is_connected = if survey.does_without_a_host(job) {
+            !is_cut_off(host, job, &survey.needed_sites(job))
+        } else {
+            replica.is_connected()
+        };
+        if !is_connected || (site.has_disks() && !replica.is_up_to_date()) {
             return Err(host.state_as_obstacle(&job.resource));
         }
     }

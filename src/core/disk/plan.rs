@@ -94,7 +94,7 @@ pub(crate) fn unreachable(mut why: Note) -> Failure {
 pub(crate) fn check_hosts_answer(job: &DiskJob, survey: &Survey) -> CommandResult<()> {
     // A tiebreaker follows a new size by itself.
     let is_needed = |site: &&Site| site.has_disks() || !matches!(job.work, DiskWork::Grow(_));
-    for site in job.sites.iter().filter(is_needed) {
+    for site in survey.needed_sites(job).into_iter().filter(is_needed) {
         survey.host(&site.host).map_err(unreachable)?;
     }
     match job.leaving_site() {
@@ -361,13 +361,13 @@ impl<'a> DiskPlanner<'a> {
         };
         let jobs = self.all_jobs();
         let to = match to {
-            Some(to) => survey.host(to)?,
+            Some(to) => Some(survey.host(to)?),
             None => target::choose_host(disk, &from.host, &jobs, survey)?,
         };
         let sites = target::choose_sites(disk, from, to, &self.request.choices, &jobs, survey)?;
         let relocation = Relocation {
             from: from.clone(),
-            to: to.host.clone(),
+            to: to.map_or(&from.host, |it| &it.host).clone(),
             is_cleanup: false,
             accepts_old_data: false,
         };
@@ -422,14 +422,14 @@ impl<'a> DiskPlanner<'a> {
         disk: &ResourceLayout,
         host: &HostName,
     ) -> Result<Option<DiskJob>, Note> {
-        if self.request.resource.is_none()
-            && self.survey.host(host)?.has_all_disks_attached(&disk.name)
-        {
+        let (target, site) = (self.survey.host(host)?, disk.site(host));
+        let site = site.ok_or_else(|| no_replica(disk, host))?;
+        let may_be_left = self.request.resource.is_none() || !site.has_disks();
+        if may_be_left && target.has_brought_up(&disk.name, site) {
             return Ok(None);
         }
         check_layout(disk, self.survey)?;
-        let site = disk.site(host).filter(|site| site.has_disks());
-        let work = DiskWork::Rebuild(site.ok_or_else(|| no_replica(disk, host))?.host.clone());
+        let work = DiskWork::Rebuild(site.host.clone());
         Ok(Some(self.new_job(&disk.name, disk.sites.clone(), work)))
     }
 

@@ -1,6 +1,7 @@
 //! `disk rebuild`: new volumes for a host that has lost its replica. They are attached while the
 //! host stays connected, so no guest waits for a fence.
 
+use super::domus;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskWork, NextStep, Relocation};
 use super::new_replica::{
@@ -116,6 +117,9 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
     {
         check_is_lost(&job.resource, survey.host(host)?)?;
     }
+    if let Some(briefing) = domus::briefing(job, survey) {
+        return Ok(briefing);
+    }
     tasks.extend(changes.map(|(host, change)| (host, DiskStep::WriteConf(change))));
     if tasks.is_empty() {
         tasks = connect_tasks(job, survey)?;
@@ -134,7 +138,7 @@ pub(super) fn conf_changes(
 ) -> Result<Vec<(HostName, FileChange)>, Note> {
     let (resource, target) = (&job.resource, survey.host(host)?);
     let mut changes = Vec::new();
-    for site in &job.sites {
+    for site in survey.needed_sites(job) {
         let peer = survey.host(&site.host)?;
         match peer.any_layout(resource) {
             None if job.is_new(site) => {}

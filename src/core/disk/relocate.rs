@@ -32,15 +32,16 @@ struct Move<'a> {
 /// [`NextStep::Done`] means that the phase is over.
 type Phase = fn(&Move<'_>) -> Result<NextStep, Note>;
 
-const PHASES: [Phase; 10] = [
+const PHASES: [Phase; 11] = [
     make_volumes,
     follow_with_home,
     brief_old_host,
+    brief_new_host,
     leave_old_host,
     switch_files,
     connect,
     rename_old_volumes,
-    brief_new_host,
+    send_lists,
     resync,
     release_old_host,
 ];
@@ -104,6 +105,10 @@ fn brief_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
         return Ok(NextStep::SendLists(work.from.clone()));
     }
     Ok(NextStep::Done)
+}
+
+fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    Ok(domus::briefing(work.job, work.survey).unwrap_or(NextStep::Done))
 }
 
 fn has_sent_lists(work: &Move<'_>, to: &HostName) -> bool {
@@ -194,12 +199,10 @@ fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
     do_all(tasks)
 }
 
-/// It gets the stop marks, and with the lists the configs. The command may be interrupted before
-/// the resync ends, so this does not wait for that.
-fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
-    let marks = domus::new_host_tasks(work.job, work.relocation, work.survey);
-    if !marks.is_empty() || has_sent_lists(work, &work.relocation.to) {
-        return do_all(marks);
+/// The command may be interrupted before the resync ends, so this does not wait for that.
+fn send_lists(work: &Move<'_>) -> Result<NextStep, Note> {
+    if has_sent_lists(work, &work.relocation.to) {
+        return Ok(NextStep::Done);
     }
     // Lists go only to a host that is connected.
     resync(work)?;
@@ -279,7 +282,8 @@ fn check_can_leave(
         survey.check_domus_are_at_rest(job)?;
         domus::check_can_part(job, relocation, survey)?;
     }
-    for site in job.staying_sites().filter(|_| !relocation.is_cleanup) {
+    let staying = survey.needed_staying_sites(job).into_iter();
+    for site in staying.filter(|_| !relocation.is_cleanup) {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(resource)?;
         if replica.role == Role::Primary && !replica.suspended.is_empty() {
@@ -349,8 +353,8 @@ pub(super) fn check_has_moved(
     Err(Note::new(what, advice))
 }
 
-fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
-    job.staying_sites().all(|site| {
+fn has_a_host_switched(job: &DiskJob, survey: &Survey) -> bool {
+    job.staying_sites().any(|site| {
         survey
             .find(&site.host)
             .is_some_and(|host| has_final_conf(job, host))
@@ -360,7 +364,7 @@ fn have_all_switched(job: &DiskJob, survey: &Survey) -> bool {
 /// Checks that the old host answers, or that the job can do without it.
 pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) -> Result<(), Note> {
     match survey.host(from) {
-        Err(_) if survey.counts_as_dead(from) || have_all_switched(job, survey) => Ok(()),
+        Err(_) if survey.counts_as_dead(from) || has_a_host_switched(job, survey) => Ok(()),
         Err(why) => {
             // The host of this command may know nothing of the dead one.
             let mut failover = Advice::failover_all_if_dead(from);
@@ -383,7 +387,7 @@ pub(super) fn conf_changes(
     check_old_host(job, &relocation.from.host, survey)?;
     let mut changes = Vec::new();
     let mut new_text = FileText::default();
-    for site in job.staying_sites() {
+    for site in survey.needed_staying_sites(job) {
         let host = survey.host(&site.host)?;
         let layout = host
             .own_layout(resource)
@@ -396,8 +400,8 @@ pub(super) fn conf_changes(
         }
     }
 
-    let to = survey.host(&relocation.to)?;
-    if !has_final_conf(job, to) {
+    let to = relocation.new_host().map(|it| survey.host(it));
+    if let Some(to) = to.transpose()?.filter(|it| !has_final_conf(job, it)) {
         let definition = new_text
             .definition_of(resource)
             .filter(|_| to.own_layout(resource).is_none());
@@ -415,10 +419,14 @@ pub(super) fn conf_changes(
             return Err(conf_has_changed(job, host));
         }
         // The file stays, because drbd.conf may include it by its name.
-        let remark = format!(
-            "# The replica of {resource} has moved to {}.\n",
-            relocation.to
-        );
+        let remark = if relocation.is_reduction() {
+            format!("# The replica of {resource} has been given up.\n")
+        } else {
+            format!(
+                "# The replica of {resource} has moved to {}.\n",
+                relocation.to
+            )
+        };
         let text = host.file(&layout.file).with_definition(resource, &remark);
         changes.push((
             relocation.from.host.clone(),
@@ -449,14 +457,16 @@ fn change_on_staying_host(
         ));
     }
     let text = host.file(&layout.file);
-    let change = host.change(
-        &layout.file,
+    let after = if relocation.is_reduction() {
+        text.without_host(&job.resource, &relocation.from.host)
+    } else {
         text.with_sites(&job.resource, &sites)
-            .ok_or_else(unexpected)?,
-    )?;
+    };
+    let change = host.change(&layout.file, after.ok_or_else(unexpected)?)?;
+    let site_count = sites.len() + usize::from(relocation.is_reduction());
     match text.uneditable_word(&job.resource) {
         Some(word) => Err(change.refusal(&host.host, msg!("its {} may name the host too", word))),
-        None if layout.sites.len() != sites.len() => Err(unexpected()),
+        None if layout.sites.len() != site_count => Err(unexpected()),
         None => Ok(change),
     }
 }

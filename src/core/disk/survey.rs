@@ -41,6 +41,7 @@ pub(crate) struct Survey {
 pub(crate) struct RunNotes {
     /// Each with the host that was to get them.
     pub sent_lists: BTreeSet<(u32, HostName)>,
+    pub briefed: BTreeSet<u32>,
     /// A verify is owed although no host may say so, because one has an older release.
     pub presumed_verifies: BTreeSet<u32>,
 }
@@ -100,6 +101,9 @@ pub(crate) struct HostDisks {
     /// [`DiskStep::RaiseResyncRate`].
     #[serde(default)]
     pub can_rehearse: bool,
+    /// It has at least 0.8.0 and `xl`, so it takes lists and configs as steps.
+    #[serde(default)]
+    pub takes_lists: bool,
     /// The files of drbd.conf and the table, by path.
     pub files: BTreeMap<String, FileText>,
     pub symlinks: Vec<String>,
@@ -228,6 +232,12 @@ impl HostDisks {
             !replica.volumes.is_empty()
                 && replica.volumes.iter().all(|volume| !volume.disk.is_lost())
         })
+    }
+
+    /// Whether it has the resource up, with the disks that the site gives it. A tiebreaker has none.
+    pub(crate) fn has_brought_up(&self, resource: &ResourceName, site: &Site) -> bool {
+        self.has_all_disks_attached(resource)
+            || (!site.has_disks() && self.replica(resource).is_some())
     }
 
     pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {
@@ -423,6 +433,27 @@ impl Survey {
             .is_some_and(|missing| missing.is_silent)
             && !self.hosts.iter().any(is_connected)
             && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
+    }
+
+    /// The sites that the job needs. A move or a rebuild does without the staying hosts that count
+    /// as dead, if another has a disk.
+    pub(crate) fn needed_sites<'a>(&self, job: &'a DiskJob) -> Vec<&'a Site> {
+        let is_source = |site: &Site| site.has_disks() && self.find(&site.host).is_some();
+        let mut sites = Vec::from_iter(&job.sites);
+        if job.replaces_a_replica() && job.staying_sites().any(is_source) {
+            sites.retain(|site| job.is_new(site) || !self.counts_as_dead(&site.host));
+        }
+        sites
+    }
+
+    pub(crate) fn needed_staying_sites<'a>(&self, job: &'a DiskJob) -> Vec<&'a Site> {
+        let mut sites = self.needed_sites(job);
+        sites.retain(|site| !job.is_new(site));
+        sites
+    }
+
+    pub(crate) fn does_without_a_host(&self, job: &DiskJob) -> bool {
+        self.needed_sites(job).len() < job.sites.len()
     }
 
     /// Each disk once. Two pairs of hosts may each have a resource of the same name.

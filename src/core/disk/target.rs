@@ -11,13 +11,16 @@ use crate::core::words::names::HostName;
 use crate::msg;
 
 /// The host for a move without `--to`. It gets all disks of a domU, and otherwise it is the one
-/// with the most room that `planned` leave.
+/// with the most room that `planned` leave. `None`: all three hosts have the disk, and two keep it.
 pub(super) fn choose_host<'a>(
     layout: &ResourceLayout,
     from: &HostName,
     planned: &[&DiskJob],
     survey: &'a Survey,
-) -> Result<&'a HostDisks, Note> {
+) -> Result<Option<&'a HostDisks>, Note> {
+    if can_go_on_with_two(layout, from, survey) {
+        return Ok(None);
+    }
     let present = Vec::from_iter(layout.sites.iter().filter_map(|it| survey.find(&it.host)));
     let mut hosts = Vec::from_iter(&survey.hosts);
     hosts.retain(|host| {
@@ -50,7 +53,7 @@ pub(super) fn choose_host<'a>(
         }
         free
     };
-    hosts.into_iter().max_by_key(room).ok_or_else(|| {
+    hosts.into_iter().max_by_key(room).map(Some).ok_or_else(|| {
         let option = Message::command("--to HOST");
         Note::new(
             msg!("No known host can take {}.", layout.name),
@@ -59,26 +62,43 @@ pub(super) fn choose_host<'a>(
     })
 }
 
+fn can_go_on_with_two(layout: &ResourceLayout, from: &HostName, survey: &Survey) -> bool {
+    let mut known = survey
+        .hosts
+        .iter()
+        .map(|it| &it.host)
+        .chain(survey.missing.keys());
+    let staying = layout.sites_with_disks().filter(|it| it.host != *from);
+    layout.sites.len() == 3
+        && staying.filter(|it| survey.find(&it.host).is_some()).count() == 2
+        && known.all(|host| layout.has_host(host) || survey.counts_as_dead(host))
+}
+
 /// The sites after the move. `other_jobs` are those that may take ports too.
 pub(super) fn choose_sites(
     layout: &ResourceLayout,
     from: &Site,
-    to: &HostDisks,
+    to: Option<&HostDisks>,
     choices: &Choices,
     other_jobs: &[&DiskJob],
     survey: &Survey,
 ) -> Result<Vec<Site>, Note> {
     let name = &layout.name;
-    if layout.has_host(&to.host) {
+    if let Some(to) = to.filter(|it| layout.has_host(&it.host)) {
         return Err(msg!("{} has a replica of {} already.", to.host, name).into());
     }
-    if layout
-        .quorum
-        .as_ref()
-        .is_some_and(|quorum| quorum != "majority" || layout.sites.len() < 3)
-    {
+    let mut sites = layout.sites.clone();
+    sites.retain(|site| site.host != from.host);
+    let voters = sites.iter().filter(|it| !survey.counts_as_dead(&it.host));
+    let is_vote_needed = sites.len() < 2
+        || (2 * voters.count() <= layout.sites.len() && !survey.counts_as_dead(&from.host));
+    let quorum = layout.quorum.as_ref();
+    if quorum.is_some_and(|it| it != "majority" || is_vote_needed) {
         return Err(msg!("{} could lose its quorum without {}.", name, from.host).into());
     }
+    let Some(to) = to else {
+        return Ok(sites);
+    };
 
     let mut new = Site {
         host: to.host.clone(),
@@ -96,8 +116,6 @@ pub(super) fn choose_sites(
         on_other_disks.retain(|job| job.resource != *name);
         avoid_taken_minors(&mut new, to, &on_other_disks, survey);
     }
-    let mut sites = layout.sites.clone();
-    sites.retain(|site| site.host != from.host);
     let staying = Vec::from_iter(sites.iter().map(|site| site.host.clone()));
     new.address
         .set_ip(choices.address(survey, &to.host, &staying, None)?);
@@ -172,8 +190,9 @@ pub(super) fn avoid_port_of_dead_host(
     let present = survey
         .find(&staying.host)
         .and_then(|host| host.own_layout(&job.resource));
-    let keeps_port = present
-        .is_some_and(|it| it.has_host(&from.host) && it.ports.contains(&staying.address.port()));
+    let keeps_port = present.is_some_and(|it| {
+        it.sites.len() == 2 && it.has_host(&from.host) && it.ports.contains(&staying.address.port())
+    });
     if keeps_port && survey.find(&from.host).is_none() {
         let port = free_port(&survey.used_anywhere(other_jobs))?;
         for site in &mut job.sites {

@@ -52,6 +52,7 @@ pub(crate) fn records(
             starts_at_boot: placement.at_boot != AtBoot::No,
             config_file_name: placement.config_file_name.unwrap_or_default(),
             is_in_own_list: state.own_list(system).domus.contains_key(&domu),
+            listed: None,
             in_lists: BTreeMap::new(),
             remembered_on: fleet.hosts_with(&domu),
         };
@@ -123,6 +124,12 @@ pub(crate) fn save(
             create_config(system, domu, path, &decode_hex(text).unwrap_or_default())?;
             replaces.as_deref().map_or(Ok(()), set_aside)
         }
+        MoveWrite::Copy(sender, text) => {
+            config_copies::save_copy(system, sender, domu, decode_hex(text).unwrap_or_default())
+        }
+        MoveWrite::Listed(sender, record) => domu_lists::update_received(system, sender, |list| {
+            list.domus.insert(domu.clone(), *record.clone());
+        }),
         MoveWrite::SetAside(path) => set_aside(path),
         MoveWrite::StopKeeping => {
             autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);

@@ -153,6 +153,17 @@ pub(crate) fn save_received(
     write(system, &list_path(host), list)
 }
 
+pub(crate) fn update_received(
+    system: &dyn System,
+    host: &HostName,
+    change: impl FnOnce(&mut DomuList),
+) -> Result<(), Message> {
+    let _lock = lock_received(system)?;
+    let mut list = read_received(system, host).unwrap_or_default();
+    change(&mut list);
+    save_received(system, host, &list, &received_configs(system, host))
+}
+
 /// Removes the list of a host that has gone back to a release without lists.
 pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(), Message> {
     for known in all_received(system)

@@ -32,6 +32,8 @@ pub(crate) struct DomuRecords {
     /// The name that gives its place in the order of the boot.
     pub config_file_name: String,
     pub is_in_own_list: bool,
+    /// What its list would say now. Releases before 0.8.0 do not tell.
+    pub listed: Option<ListedDomu>,
     /// By the sender. Records that are marked as removed are here too.
     pub in_lists: BTreeMap<HostName, ListedDomu>,
     /// The other hosts that were last seen with it.
@@ -66,6 +68,10 @@ pub(crate) enum MoveWrite {
         text: String,
         replaces: Option<String>,
     },
+    /// Save the config of this host as a copy.
+    Copy(HostName, String),
+    /// Put this record into the list of this host.
+    Listed(HostName, Box<ListedDomu>),
     /// Remove this config of the operator, and keep a copy.
     SetAside(String),
     /// Take the domU out of the own list, and out of the decisions since boot.
@@ -148,6 +154,51 @@ impl<'a> DomuHost<'a> {
         }
     }
 
+    /// What this host lacks to take the domU over from the `others`, which have the disk.
+    pub(crate) fn writes_for_new_replica(
+        &self,
+        resource: &ResourceName,
+        mut others: Vec<DomuHost<'_>>,
+    ) -> MoveWrites {
+        let is_on_disk = |config: &RecordedConfig| config.resources.contains(resource);
+        others.retain(|it| it.records.config.as_ref().is_none_or(is_on_disk));
+        others.sort_by_key(|it| (!it.is_home(), !it.records.has_domain));
+        let mut configs = others
+            .iter()
+            .filter_map(|it| Some((it.name, it.records.config.as_ref()?)));
+        let mut writes = Vec::new();
+        match (&self.records.config, configs.next()) {
+            (Some(own), Some((_, config))) if own.shares_a_disk_with(config) => {}
+            // It has another guest of that name.
+            (Some(_), _) => return Vec::new(),
+            (None, Some((host, config))) if !self.is_home() => {
+                writes.push(MoveWrite::Copy(host.clone(), config.text.clone()))
+            }
+            (None, _) => {}
+        }
+        for host in &others {
+            let known = self.records.in_list_of(host.name);
+            if let Some(listed) = &host.records.listed
+                && known.is_none_or(|it| it.is_removed)
+            {
+                // Without a version here, the first list that a key brings renews the config.
+                let record = ListedDomu {
+                    config: None,
+                    ..listed.clone()
+                };
+                writes.push(MoveWrite::Listed(host.name.clone(), Box::new(record)));
+            }
+        }
+        let newest = notes::newest(others.iter().filter_map(|it| it.records.mark.as_ref()));
+        writes.extend(newest.and_then(|it| self.mark_write(it)));
+        self.all(writes)
+    }
+
+    fn mark_write(&self, mark: &StopMark) -> Option<MoveWrite> {
+        let is_news = mark.replaces(self.records.mark.as_ref());
+        is_news.then(|| MoveWrite::Placement(PlacementWrite::Mark(mark.clone())))
+    }
+
     fn all(&self, writes: impl IntoIterator<Item = MoveWrite>) -> MoveWrites {
         let for_this_host = |write| (self.name.clone(), write);
         writes.into_iter().map(for_this_host).collect()
@@ -205,7 +256,7 @@ impl<'a> ReplicaMove<'a> {
     /// The writes before the replica leaves. After them the former host is only a standby, and the
     /// home needs none of its records. The error says why the home cannot follow.
     pub(crate) fn writes_before(&self) -> Result<MoveWrites, Note> {
-        let mut writes = self.marks_for(&self.staying);
+        let mut writes = self.missed_marks();
         let Some(home) = self.new_home() else {
             writes.extend(self.inherited_start_at_boot());
             writes.extend(self.writes_for_replaced_home());
@@ -266,11 +317,6 @@ impl<'a> ReplicaMove<'a> {
         }
     }
 
-    /// The writes when the new host has the resource.
-    pub(crate) fn writes_for_new_host(&self) -> MoveWrites {
-        self.marks_for(self.new.as_slice())
-    }
-
     /// The writes when the former host has no disk of the domU left.
     pub(crate) fn writes_after_last_disk(&self) -> MoveWrites {
         let mut writes = Vec::new();
@@ -288,7 +334,7 @@ impl<'a> ReplicaMove<'a> {
         writes
     }
 
-    fn marks_for(&self, hosts: &[DomuHost<'_>]) -> MoveWrites {
+    fn missed_marks(&self) -> MoveWrites {
         let former = self.former.filter(|_| !self.is_cleanup);
         let known = self.staying.iter().chain(&former);
         let marks = known.filter_map(|it| it.records.mark.as_ref());
@@ -296,11 +342,8 @@ impl<'a> ReplicaMove<'a> {
         let Some(newest) = notes::newest(marks.chain(listed)) else {
             return Vec::new();
         };
-        let write = MoveWrite::Placement(PlacementWrite::Mark(newest.clone()));
-        let behind = hosts
-            .iter()
-            .filter(|it| newest.replaces(it.records.mark.as_ref()));
-        behind.flat_map(|it| it.all([write.clone()])).collect()
+        let hosts = self.staying.iter();
+        hosts.flat_map(|it| it.all(it.mark_write(newest))).collect()
     }
 
     /// A home may start the domU at boot only because the list of the former host says so.

@@ -138,6 +138,7 @@ fn action(
         },
         // The model keeps the connection until the next `adjust`, for what the metadata knows of it.
         "disconnect" | "del-peer" => disconnect(f, host, arguments, target),
+        "forget-peer" => forget_peer(f, host, target),
         "adjust" => adjust(f, host, arguments, name),
         // On 9 it calls drbdsetup with one word too many, and then falls back on drbdmeta.
         "outdate"
@@ -543,6 +544,23 @@ fn disconnect(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Tar
         }
     }
     printed
+}
+
+/// The kernel refuses it before a `del-peer` (`drbd_adm_forget_peer`). The message was not recorded.
+fn forget_peer(f: &mut Fleet, host: &str, target: &Target) -> Printed {
+    let name = target.resource.as_str();
+    for peer in peers_of(f, host, target) {
+        let Some(replica) = f.replica_mut(host, name) else {
+            continue;
+        };
+        let link = replica.peers.get(&peer);
+        if link.is_some_and(|it| it.state != Connection::StandAlone) {
+            let why = "Device has a net-config (use disconnect first)";
+            return Printed::fail(10, format!("{name}: Failure: (125) {why}\n"));
+        }
+        replica.peers.remove(&peer);
+    }
+    Printed::ok("")
 }
 
 fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> Printed {
