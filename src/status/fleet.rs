@@ -93,7 +93,7 @@ pub(super) fn run(
         // If only unknown domUs were named, an empty table would say that there are none at all.
         if named.is_empty() || !domus.is_empty() {
             table::print(context, args, &lines);
-            table::print_unmanaged_domains(context, args, &inventories, &all_domus);
+            table::print_unmanaged_domains(context, args, &inventories, !all_domus.is_empty());
         }
         for inventory in &inventories {
             table::print_maintenance(context, inventory);
@@ -267,7 +267,7 @@ pub(super) fn problems<'a>(
         if no_answer.is_silence() && fleet.witness_that_reaches(host).is_some() {
             report.add_cut_off_host(host, note);
         } else {
-            report.add(host, note);
+            report.add_missing_host(host, note);
         }
     }
     report.add_problems(&domu_problems, this_host);

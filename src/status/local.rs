@@ -1,19 +1,19 @@
-//! `xen-migrate status [ALL|DOMU…]`: the domUs of this host. No other host is asked.
+//! `xen-migrate status [ALL|DOMU…]`: the domUs of this host, and those of the peers that DRBD has
+//! lost. No other host is asked.
 
-use super::json;
 use super::report::ProblemReport;
 use super::table::{self, StatusLine};
+use super::{json, lost_peers};
 use crate::cli::status::StatusArgs;
 use crate::core::config::file_error;
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, is_resyncing};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::names::join;
 use crate::drbd;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
@@ -46,6 +46,13 @@ pub(super) fn run(
     for domu in &known {
         report.add_problems(&domu.problems(), reader);
     }
+    let with_lost_peers = shows_all_domus
+        .then(|| lost_peers::ask(system, &status.fleet, &domus))
+        .flatten();
+    let of_lost_peers = match &with_lost_peers {
+        Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),
+        None => Vec::new(),
+    };
     let config_problems_here = if shows_all_domus {
         add_problems_of_unlisted_domus(system, &status, report);
         add_incomplete_failovers(system, report);
@@ -70,10 +77,12 @@ pub(super) fn run(
         if !are_all_unknown {
             let shown = known
                 .iter()
+                .copied()
+                .chain(&of_lost_peers)
                 .filter(|domu| !args.problems || !report.is_well(domu));
             let lines: Vec<_> = shown.map(|domu| status_line(system, domu)).collect();
             table::print(context, args, &lines);
-            table::print_unmanaged_domains(context, args, &[here], &domus);
+            table::print_unmanaged_domains(context, args, &[here], !report.domus.is_empty());
         }
         if let Some(note) = status.note_of_idle_boot_configs(system) {
             console.print_with_advice(To::Err, &note.what, &note.advice, 2);
@@ -137,10 +146,8 @@ fn add_problems_of_unlisted_domus(
         let advice = OwnCommand::RecoverAll.as_fix();
         report.add(Subject::Drbd, Note::new(problem.what, [advice]));
     }
-    for (host, resources) in status.unconnected_hosts() {
-        let what = msg!("not connected to {}: {}", host, join(resources, ", "));
-        let advice = Advice::Do(msg!("All hosts: {}", OwnCommand::StatusOfFleet));
-        report.add(Subject::Drbd, Note::new(what, [advice]));
+    for note in status.stray_gaps() {
+        report.add(Subject::Drbd, note);
     }
 }
 

@@ -5,6 +5,7 @@ mod dead_hosts;
 mod fleet;
 mod json;
 mod local;
+mod lost_peers;
 mod missing_hosts;
 pub(crate) mod nagios;
 mod notify;

@@ -3,6 +3,7 @@
 //! In this file, "the table" is the one that `status` prints, and `reader` is the host on which the
 //! advice is read: a command for any other host has to name that host.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::cli::status::StatusArgs;
@@ -34,6 +35,8 @@ pub(super) struct ProblemReport {
     causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
     /// The entries that are about a host to which only this one has no link, by their indexes.
     cut_off_hosts: BTreeMap<usize, HostName>,
+    /// The hosts that have not answered.
+    missing_hosts: Vec<HostName>,
     /// The hosts that were asked. `None` without `--fleet`.
     pub fleet: Option<ReportedFleet>,
     /// Each guest once, with its verdict.
@@ -78,6 +81,12 @@ impl ProblemReport {
     /// Like `add`, for a host that others reach.
     pub(super) fn add_cut_off_host(&mut self, host: &HostName, note: Note) {
         self.cut_off_hosts.insert(self.problems.len(), host.clone());
+        self.add(host, note);
+    }
+
+    /// Like `add`, for a host that has not answered.
+    pub(super) fn add_missing_host(&mut self, host: &HostName, note: Note) {
+        self.missing_hosts.push(host.clone());
         self.add(host, note);
     }
 
@@ -238,6 +247,17 @@ impl ProblemReport {
         Some(&domu.state)
     }
 
+    /// A missing host is only a warning, but its line has the advice for the guests that are down.
+    fn urgency(&self, entry: &Diagnostic) -> Severity {
+        let is_missing =
+            matches!(&entry.subject, Subject::Host(host) if self.missing_hosts.contains(host));
+        if is_missing && self.domus.iter().any(|it| it.verdict == Verdict::Down) {
+            return Severity::Critical;
+        }
+        entry.severity
+    }
+
+    /// Prints the problems, the most urgent first.
     pub(super) fn print(&self, context: Context<'_>) {
         let console = context.console;
         if self.problems.is_empty() {
@@ -247,13 +267,14 @@ impl ProblemReport {
         // If `rebalance` solves several problems, it is advised once, in place of their own advice.
         // For a fleet they are joined already.
         let wants_rebalance = self.fleet.is_none() && self.solved_by_rebalance.len() > 1;
-        let problems = self.by_cause(|_| true);
-        for (n, entry) in problems.iter().enumerate() {
+        let mut problems = Vec::from_iter(self.by_cause(|_| true).into_iter().enumerate());
+        problems.sort_by_key(|(_, entry)| Reverse(self.urgency(entry)));
+        for (n, (index, entry)) in problems.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
-            let is_repeated = problems.get(n + 1).is_some_and(|next| {
+            let is_repeated = problems.get(n + 1).is_some_and(|(_, next)| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
-            let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(&n);
+            let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(index);
             let advice: &[Advice] = if is_repeated || is_left_to_rebalance {
                 &[]
             } else {

@@ -182,7 +182,7 @@ pub(super) fn print_unmanaged_domains(
     context: Context<'_>,
     args: &StatusArgs,
     inventories: &[&Inventory],
-    shown_domus: &[Domu<'_>],
+    has_domus: bool,
 ) {
     if args.output == Some(StatusFormat::Name) {
         return;
@@ -195,7 +195,7 @@ pub(super) fn print_unmanaged_domains(
             is_any_left_out = true;
         }
     }
-    if shown_domus.is_empty() && !is_any_left_out {
+    if !has_domus && !is_any_left_out {
         context
             .console
             .print_message(To::Err, &msg!("No domUs here."));

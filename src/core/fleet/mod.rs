@@ -20,6 +20,7 @@
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a standby's own disk has failed | [`failed_disk_problem`] | `failed_disk.rs` |
+//! | which peers and disks this host misses | [`Fleet::gaps_here`] | `gaps.rs` |
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
@@ -50,6 +51,7 @@ mod domu;
 mod drbd_column;
 mod failed_disk;
 mod failover_risk;
+mod gaps;
 mod hosts;
 mod how_to_recover;
 pub(crate) mod how_to_start;

@@ -90,6 +90,11 @@ impl Finding {
         Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
     }
 
+    /// The warning for one of [`Fleet::gaps_here`].
+    pub(crate) fn of_gap(note: Note) -> Finding {
+        Finding::warning(Subject::Drbd, "drbd", note)
+    }
+
     /// The warning for a failed disk of this host, whose domU is not among the checked ones.
     pub(crate) fn of_failed_disk(this_host: &HostName, problem: &HostProblem) -> Finding {
         Finding::warning(

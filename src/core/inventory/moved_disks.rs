@@ -12,7 +12,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join
 use crate::msg;
 
 impl Inventory {
-    pub(super) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
+    pub(crate) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
         self.configured.iter().find(|it| it.resource == *name)
     }
 

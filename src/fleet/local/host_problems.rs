@@ -5,7 +5,7 @@ use crate::core::config::migrate_tab;
 use crate::core::inventory::HostProblem;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, join};
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::{health, login_sessions};
@@ -63,9 +63,41 @@ impl LocalStatus {
         Some(HostProblem::new(what, None))
     }
 
+    /// Without a list of the dead host, a volume on a shared resource is all that tells of a guest
+    /// which its failover has left down.
+    fn unstarted_guest_problem(&self, system: &dyn System) -> Option<HostProblem> {
+        let (here, host_state) = (&self.fleet.here, &self.host_state);
+        let has_list = |host: &HostName| here.received_lists.keys().any(|it| it.same_host(host));
+        let dead = here.dead_hosts.iter().find(|it| !has_list(&it.host))?;
+        let mut left = Vec::new();
+        for replica in &here.replicas {
+            let name = &replica.resource;
+            let is_alone = !replica.is_connected() && !replica.peer_is_primary();
+            if is_alone && host_state.allows_two_primaries(name) {
+                left.extend(host_state.unreferenced_logical_volumes(system, name));
+            }
+        }
+        for config in here.configs.iter().filter(|it| it.one_host_disk.is_some()) {
+            let is_off = here.marks.get(&config.domu).is_some_and(|mark| mark.off);
+            if !is_off && !host_state.has_domain(&config.domu) {
+                left.push(config.domu.to_string());
+            }
+        }
+        let what = msg!(
+            "{} has never sent its list, so the domUs of these may still be down: {}. Fail each over from a usable config, or deactivate its volume.",
+            dead.host,
+            join(&left, ", ")
+        );
+        (!left.is_empty()).then(|| HostProblem {
+            is_critical: true,
+            ..HostProblem::new(what, None)
+        })
+    }
+
     /// The problems of the host's own disks and files, apart from the lines of the table:
     ///
     /// * failed disks of domUs that are not listed,
+    /// * unlisted guests that a failover has left down,
     /// * configs from which nothing can start,
     /// * a list of domUs that a standby may lack,
     /// * a state file in which a failover could not be recorded,
@@ -75,6 +107,7 @@ impl LocalStatus {
     /// * domUs in login sessions.
     pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.failed_disk_problems();
+        problems.extend(self.unstarted_guest_problem(system));
         problems.extend(self.config_problems(system));
         problems.extend(domu_lists::problems(system));
         problems.extend(growing_disks::problems(system, &self.old_copies));

@@ -2,17 +2,18 @@
 //! so are in no snapshot. Mostly this host is only a standby for their domUs.
 
 use super::LocalStatus;
-use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::failed_disk_problem;
 use crate::core::inventory::HostProblem;
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 
 impl LocalStatus {
     /// The problems of the stray replicas that are StandAlone, and of those that are still Primary
@@ -115,36 +116,38 @@ impl LocalStatus {
             .collect()
     }
 
-    /// The hosts to which DRBD is trying to connect a stray replica, each with those resources.
-    /// Most of their domUs run on that host.
-    pub(crate) fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
-        let mut hosts: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
-        for replica in self.stray_replicas() {
-            for link in links(
-                replica,
-                self.host_state.drbd.configured_resource(&replica.resource),
-            ) {
-                if link.is_trying_to_connect() {
-                    let resources = hosts.entry(link.display_name()).or_default();
-                    resources.push(&replica.resource);
-                }
-            }
+    /// The peers and disks that the stray replicas miss.
+    pub(crate) fn stray_gaps(&self) -> Vec<Note> {
+        let listed = self.listed_resources();
+        self.fleet.gaps_here(|name| !listed.contains(name))
+    }
+
+    /// The peers and disks that any replica here misses.
+    pub(crate) fn all_gaps(&self) -> Vec<Note> {
+        let mut gaps = self.fleet.gaps_here(|_| true);
+        let drbd = &self.host_state.drbd;
+        for replica in &drbd.replicas {
+            let configured = drbd.configured_resource(&replica.resource);
+            let failed = configured.and_then(|it| failed_disk_problem(replica, it));
+            let see = OwnCommand::StatusOfFleet.as_see();
+            gaps.extend(failed.map(|problem| Note::new(problem.what, [see])));
         }
-        hosts
+        gaps
     }
 
     fn stray_replicas(&self) -> Vec<&Replica> {
+        let listed = self.listed_resources();
+        let replicas = self.host_state.drbd.replicas.iter();
+        Vec::from_iter(replicas.filter(|replica| !listed.contains(&replica.resource)))
+    }
+
+    fn listed_resources(&self) -> HashSet<&ResourceName> {
         let snapshots = &self.fleet.here.snapshots;
         let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
         let mut listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
         // These have a problem of their own.
         listed.extend(self.old_copies.iter().map(|it| &it.resource));
-        self.host_state
-            .drbd
-            .replicas
-            .iter()
-            .filter(|replica| !listed.contains(&replica.resource))
-            .collect()
+        listed
     }
 }
 

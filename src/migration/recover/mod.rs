@@ -134,7 +134,13 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
         exit => vec![exit],
     };
     if domus.is_empty() && exits.is_empty() {
-        context.out(msg!("Nothing to recover."));
+        let gaps = status.all_gaps();
+        if gaps.is_empty() {
+            context.out(msg!("Nothing to recover."));
+        }
+        for gap in gaps {
+            context.out(msg!("Nothing to recover, but DRBD is not ok: {}", gap));
+        }
         return Ok(Exit::Done);
     }
     for domu in &domus {

@@ -7,7 +7,8 @@ use crate::core::fleet::{Domu, Problem};
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::Exit;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::HostName;
@@ -64,8 +65,30 @@ fn closing_message(
         None if session.may_have_changed.get() => {
             msg!("{}: nothing else to recover.", here.domu)
         }
-        None => msg!("{}: nothing to recover.", here.domu),
+        None => match missing_peer_or_disk(here, there) {
+            Some(gap) => msg!(
+                "{}: nothing to recover, but DRBD is not ok: {}",
+                here.domu,
+                gap
+            ),
+            None => msg!("{}: nothing to recover.", here.domu),
+        },
     }
+}
+
+fn missing_peer_or_disk(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Option<Note> {
+    let mut problems = Domu::from_snapshots(here, there).problems().into_iter();
+    let found = problems.find(|found| {
+        matches!(
+            found.problem,
+            Problem::NotConnected { .. }
+                | Problem::DrbdDown(_)
+                | Problem::LocalDiskFailed { .. }
+                | Problem::PeerDiskFailed { .. }
+        )
+    })?;
+    let see = OwnCommand::StatusOfFleet.as_see();
+    Some(Note::new(found.note(&here.host).what, [see]))
 }
 
 /// The domU's only domain with the snapshot of its host, if it is paused and can safely be

@@ -39,6 +39,7 @@ pub(super) fn findings(
     if let Some(fleet) = whole_fleet {
         found.extend(dependents(facts, &host_state, fleet));
         found.extend(lost_files(context, fleet));
+        found.extend(gaps(facts, fleet));
         found.extend(power_switches(context, fleet));
         found.extend(cluster(context.system, fleet));
     }
@@ -102,6 +103,13 @@ fn cluster(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
         fleet.to_mut().here.cluster = Some(report);
     }
     Finding::of_cluster(&fleet)
+}
+
+/// The lost peers and disks of the resources that belong to no checked domU, as on a standby.
+fn gaps(facts: &HostFacts<'_>, fleet: &Fleet) -> Vec<Finding> {
+    let checked = snapshots_in(facts.here);
+    let notes = fleet.gaps_here(|name| checked.iter().all(|it| it.any_replica(name).is_none()));
+    notes.into_iter().map(Finding::of_gap).collect()
 }
 
 /// The failed disks here that belong to no checked domU, as on a standby. The check of a domU names

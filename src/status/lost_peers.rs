@@ -1,0 +1,80 @@
+//! The guests of the peers that DRBD has lost, for `status` without `--fleet`. Only those peers are
+//! asked, so that a cut link is not taken for a dead host.
+
+use super::report::ProblemReport;
+use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, Fleet, Verdict};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, join};
+use crate::fleet::{FleetRequest, WithoutKey, ask_transitively};
+use crate::msg;
+use crate::system::System;
+use std::collections::HashSet;
+
+/// This host, and the answers of the lost peers that may have other guests than the `listed` ones.
+pub(super) fn ask(system: &dyn System, local: &Fleet, listed: &[Domu<'_>]) -> Option<Fleet> {
+    let disks = listed.iter().flat_map(|domu| domu.here().exclusive_disks());
+    let accounted_for: HashSet<_> = disks.map(DiskOnHost::name).collect();
+    let hosts = local.lost_peers(|name| !accounted_for.contains(name));
+    if hosts.is_empty() {
+        return None;
+    }
+    let request = FleetRequest::about(&local.here, &[], WithoutKey::AskNobody);
+    let answers = ask_transitively(system, &local.here, hosts, &request, |_| Vec::new());
+    Some(Fleet::new(local.here.clone(), answers))
+}
+
+/// Adds their guests and the silent peers to the report. Returns the guests for the table.
+pub(super) fn add_to_report<'a>(
+    report: &mut ProblemReport,
+    fleet: &'a Fleet,
+    listed: &[Domu<'_>],
+) -> Vec<Domu<'a>> {
+    let is_listed = |name: &DomuName| listed.iter().any(|domu| domu.name == *name);
+    let is_silent = |host: &HostName| fleet.no_answer(host).is_some();
+    let mut guests = fleet.domus();
+    let mut without_config = fleet.unlisted_down_guests(&guests, is_silent);
+    without_config.retain(|name| !is_listed(name) && has_disk_here(fleet, name));
+    let mut unknown = fleet.unclaimed_disk_problems(&without_config, is_silent);
+    unknown.extend(fleet.unknown_guest_problems(&guests, is_silent));
+    guests.retain(|domu| !is_listed(&domu.name) && may_be_on_lost_peer(domu));
+
+    let mut down = guests.iter().filter(|domu| domu.verdict() == Verdict::Down);
+    let can_start_one = down.any(|domu| domu.here().can_start());
+    for (host, no_answer) in fleet.unanswered_hosts() {
+        let mut advice = Vec::new();
+        if !without_config.is_empty() {
+            let names = join(&without_config, ", ");
+            advice.push(Advice::Do(msg!("These were running there: {}", names)));
+        }
+        if can_start_one && fleet.may_be_dead(host) && !fleet.here.has_declared_dead(host) {
+            advice.push(Advice::failover_all_if_dead(host));
+        }
+        if !advice.is_empty() {
+            advice.push(OwnCommand::StatusOfFleet.as_see());
+            report.add_missing_host(host, Note::new(no_answer.describe(), advice));
+        }
+    }
+    report.problems.extend(unknown);
+    report.add_domus(&guests);
+    report.add_unlisted_down_guests(&without_config);
+    guests
+}
+
+fn may_be_on_lost_peer(domu: &Domu<'_>) -> bool {
+    let mut links = domu.here().links();
+    let is_cut_off = links.any(|link| !link.is_connected() && !link.is_diskless);
+    // No role shows the guests that a connected host runs on a shared resource.
+    let is_of_other_host = domu.is_only_on_shared_resources()
+        && domu.home().map(|home| domu.answer_status(home)) == Some(AnswerStatus::NotAsked);
+    let is_elsewhere = domu.is_used_elsewhere() || is_of_other_host;
+    is_cut_off && !is_elsewhere && domu.verdict() != Verdict::Unwanted
+}
+
+/// The standbys of any other guest may have started it, and were not asked.
+fn has_disk_here(fleet: &Fleet, domu: &DomuName) -> bool {
+    let resources = Vec::from_iter(fleet.here.replicas.iter().map(|it| &it.resource));
+    let lists = fleet.here.received_lists.values();
+    let mut records = lists.filter_map(|list| list.current_record(domu));
+    records.any(|listed| listed.has_any_of(&resources))
+}
