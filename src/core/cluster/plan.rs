@@ -431,14 +431,17 @@ impl ClusterFacts {
         [true, false].into_iter().find_map(link)
     }
 
-    /// DRBD's addresses, if each host has just one, and they are another network.
-    fn second_link(&self, first_link: &[IpAddr]) -> Option<Vec<IpAddr>> {
+    /// DRBD's addresses, if each host has just one, and they are another network. A `known` member
+    /// keeps its address while no drbd.conf has one, as when its only peer was reinstalled.
+    fn second_link(&self, first_link: &[IpAddr], known: &[&Member]) -> Option<Vec<IpAddr>> {
         let mut link: Vec<IpAddr> = Vec::new();
         for (host, _) in &self.0 {
             let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
             let own = named.filter(|(name, _)| name.same_host(host));
-            let [address] = unique(own.map(|(_, address)| *address))[..] else {
-                return None;
+            let address = match unique(own.map(|(_, address)| *address))[..] {
+                [] => *known.iter().find(|it| it.name == *host)?.addresses.get(1)?,
+                [only] => only,
+                _ => return None,
             };
             if first_link.contains(&address)
                 || link
@@ -454,11 +457,11 @@ impl ClusterFacts {
 
     /// A host keeps its id, because Pacemaker stores the notes of old data under it.
     fn members(&self, installed: &[ClusterConfig], first_link: &[IpAddr]) -> Vec<Member> {
-        let second_link = self.second_link(first_link);
         let known: Vec<&Member> = installed
             .iter()
             .flat_map(|config| &config.members)
             .collect();
+        let second_link = self.second_link(first_link, &known);
         let mut members = Vec::new();
         for (position, (host, _)) in self.0.iter().enumerate() {
             let mut addresses = vec![first_link[position]];

@@ -90,10 +90,11 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// The commands that are simulated, besides `sh-resources`.
-const COMMANDS: [&str; 36] = [
+const COMMANDS: [&str; 37] = [
     "resize",
     "check-resize",
     "del-peer",
+    "forget-peer",
     "role",
     "state",
     "cstate",
