@@ -51,14 +51,17 @@ pub(crate) fn remember_this_host(
     })
 }
 
-/// The records travel with the lists, and those only along DRBD's connections. So this asks each
-/// peer whose lists have stopped coming, and the peers of each host that gives no answer.
-pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) {
+/// The records travel with the lists, and those along DRBD's connections. So this asks each peer that
+/// DRBD has lost, and the peers of each host that gives no answer. Returns the lost peers' answers.
+pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) -> Vec<Inventory> {
     let (us, drbd) = (&host_state.host, &host_state.drbd);
     let remembered = remembered_fleet::read(system);
     let is_absent = |host: &HostName| {
-        drbd.is_in_conf(host)
-            && resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none()
+        let mut replicas = drbd.replicas.iter();
+        let has_no_connection =
+            resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none();
+        (drbd.is_in_conf(host) && has_no_connection)
+            || replicas.any(|it| !it.is_connected() && drbd.is_cut_off_from(&it.resource, host))
     };
     let senders = host_state.received_lists(system).keys();
     let mut next: Vec<HostName> = senders.filter(|host| is_absent(host)).cloned().collect();
@@ -68,6 +71,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     let mut peers = Peers::new(system, us);
     let declared = dead_hosts::read(system);
     let (all_domus, to_probe) = ([InventoryScope::default()], []);
+    let mut of_lost_peers = Vec::new();
     while !next.is_empty() {
         // A host that counts as dead would only cost a timeout each minute.
         let (mut unanswered, to_ask): (Vec<_>, Vec<_>) = next
@@ -84,7 +88,9 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
         old_copies::learn_from_answers(system, us, &drbd.conf.resources, &answers);
         next = remembered.hosts_behind(&unanswered, &known);
         known.extend_from_slice(&next);
+        of_lost_peers.extend(answers.into_iter().filter(|it| is_absent(&it.host)));
     }
+    of_lost_peers
 }
 
 /// The remembered hosts that the present peers of this one lead to. Its own record may be older.

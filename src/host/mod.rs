@@ -10,6 +10,7 @@
 
 pub(crate) mod act;
 pub mod context;
+pub(crate) mod cut_links;
 pub(crate) mod disk_doubts;
 pub(crate) mod forks;
 pub(crate) mod local_disks;

@@ -39,7 +39,7 @@ pub enum Answer {
     Absences(Vec<SurvivorView>),
     /// The answer to `Moved`: whether the host still has the resource.
     OldCopy(bool),
-    /// The answer to `Outdate`: the state of the data afterwards.
+    /// The answer to `Outdate` and `OutdateByGeneration`: the state of the data afterwards.
     Data(DataState),
     /// The answer to `TakeList`. `None`: the answering host takes no lists.
     ListReceipt(Option<ListReceipt>),

@@ -7,6 +7,7 @@
 use super::exchange::reason_of_older_peer;
 use super::{Answer, PeerError, PeerFault, RemoteHost};
 use crate::core::action::Action;
+use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::fencing::DataState;
 use crate::core::protocol::RequestKind;
 use crate::core::protocol::lifecycle::LifecycleRequest;
@@ -101,6 +102,14 @@ impl RemoteHost<'_> {
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) if error.is_unknown_request() => self.data_state(resource),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Succeeds only if the peer confirms that all these replicas are outdated.
+    pub(crate) fn outdate_by_generation(&self, request: OutdateRequest) -> Result<(), PeerError> {
+        match self.ask(RequestKind::OutdateByGeneration(request), 60)? {
+            Answer::Data(DataState::Outdated) => Ok(()),
+            other => Err(self.unexpected(&other)),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Sends this host's list of domUs to its standbys.
 //!
-//! A host is left out while DRBD shows it as disconnected, so no time is lost on a dead one.
+//! While DRBD shows a host as disconnected, only the timer sends to it, and only if it answers. So no
+//! command loses time on a dead one.
 //!
 //! A *sync* builds the list anew, and sends each standby the part that concerns it, with the
 //! configs: a *transfer*. A *delivery* is the saved result of the last transfer to a host, with
@@ -24,6 +25,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_
 use crate::core::words::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
+use crate::host::cut_links;
 use crate::host::forks;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
@@ -124,23 +126,51 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
     }
-    send_own_list(system, &host_state, cause)?;
+    let sent = send_own_list(system, &host_state, &[], cause);
     // What follows may wait for silent hosts, which must hold up no command.
     drop(lock);
     if *cause == SyncCause::Timer {
-        memory::ask_past_absent_peers(system, &host_state);
+        cut_links::note_connections(system, &host_state.drbd);
+        sync_with_lost_peers(context, &host_state)?;
     }
-    Ok(())
+    sent
 }
 
-/// Builds the list and sends it. On the way it looks after the copies of configs here.
+/// Makes up for a broken link of DRBD: a host that answers all the same has the replicas outdated
+/// that miss writes, and gets the list.
+fn sync_with_lost_peers(context: Context<'_>, before: &HostState) -> Result<(), Message> {
+    let system = context.system;
+    let answers = memory::ask_past_absent_peers(system, before);
+    if answers.is_empty() {
+        return Ok(());
+    }
+    let drbd = before.drbd.clone().with_current_replicas(system);
+    for there in &answers {
+        cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
+    }
+    let _lock = domu_lists::lock_own(system)?;
+    let answered = Vec::from_iter(answers.into_iter().map(|there| there.host));
+    send_own_list(
+        system,
+        &inspect_host(context)?,
+        &answered,
+        &SyncCause::Timer,
+    )
+}
+
+/// Builds the list and sends it. On the way it looks after the copies of configs here. The
+/// `answered` hosts get it even if DRBD is not connected to them.
 fn send_own_list(
     system: &dyn System,
     host_state: &HostState,
+    answered: &[HostName],
     cause: &SyncCause,
 ) -> Result<(), Message> {
     let mut own = domu_lists::read_own(system);
-    let standbys = connected_standbys(system, host_state);
+    let mut standbys = connected_standbys(system, host_state);
+    for host in answered {
+        add_host(&mut standbys, host_name_in_table(host_state, host));
+    }
     // Forget what was sent to a host that is disconnected, so that it gets the list again when it
     // is back.
     own.deliveries.retain(|host, _| standbys.contains(host));

@@ -201,7 +201,7 @@ fn claim_after_possible_reboot<'a>(
     };
     // If a possible reboot is the reason to wait, `decide_and_claim` has noted that in the boot
     // state. The note is taken out again, because this process does the waiting itself.
-    let may_be_rebooting = boot_state.maybe_rebooting.remove(boot_state_key(planned));
+    let may_be_rebooting = boot_state.maybe_rebooting.remove(planned.boot_state_key());
     if !may_be_rebooting {
         // Any other reason to wait ends this start.
         return Ok(first_try);
@@ -236,7 +236,7 @@ pub(crate) fn decide_and_claim<'a>(
     let could_miss_reboot = could_miss_reboot(host_state, planned);
     let now = Moment::from(system.now());
     match boot_state.delay_claim_if_maybe_rebooting(
-        boot_state_key(planned),
+        planned.boot_state_key(),
         now,
         decided,
         could_miss_reboot,
@@ -259,12 +259,6 @@ fn could_miss_reboot(host_state: &HostState, planned: &PlannedStart) -> bool {
     host_state.toolstack == Toolstack::Xm && storage::start_needs_all_sharing_hosts(&planned.disks)
 }
 
-/// The name of a config in the boot state: its file name if it is in the folder of the configs that
-/// start at boot, and otherwise its path.
-fn boot_state_key(planned: &PlannedStart) -> &str {
-    planned.boot_file_name().unwrap_or(&planned.path)
-}
-
 /// Records that the domU runs here. If its home is among the `lost_hosts`, that begins a takeover.
 /// `host_state` and the snapshots of the `others` are from before the start.
 fn record_start(
@@ -284,7 +278,7 @@ fn record_start(
     placement::record(context, &Domu::from_snapshots(&here, others), event);
 }
 
-/// The hosts that have a disk of the domU and are not connected.
+/// The hosts that have a disk of the domU, and are neither connected nor have answered.
 ///
 /// Hosts that were declared dead for the disk are left out. If the domU was theirs, the failover
 /// that declared them has recorded its takeover already. If it was not, a restart must not make it
@@ -303,7 +297,8 @@ fn absent_hosts_not_declared_dead(
         for host in links.iter().filter_map(DrbdLink::host) {
             let declares_it_dead =
                 |dead: &DeadHost| dead.host.same_host(host) && dead.disks.contains_key(name);
-            if !declared_dead.iter().any(declares_it_dead) {
+            let has_answered = others.iter().any(|there| there.host.same_host(host));
+            if !has_answered && !declared_dead.iter().any(declares_it_dead) {
                 add_host(&mut hosts, host);
             }
         }

@@ -26,6 +26,7 @@ use self::identify::{identify_peer, peer_address};
 use self::snapshots::{full_snapshot, inspect_several, snapshot_before_reverse};
 use self::steps::run_actions;
 use crate::cli::xen_migrate::Migrate2Args;
+use crate::core::fencing::DataState;
 use crate::core::inventory::Inventory;
 use crate::core::protocol::{self, BadRequest, REFUSAL_PREFIX, RequestKind};
 use crate::core::snapshot::may_fetch_by_files;
@@ -37,6 +38,7 @@ use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::act::outdate;
 use crate::host::context::Context;
+use crate::host::cut_links;
 use crate::host::observe::{details, hostname, inspect};
 use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
@@ -238,6 +240,10 @@ fn answer(
         (RequestKind::Outdate { resource }, Some(peer)) => {
             let state_afterwards = outdate::outdate(system, &resource, peer)?;
             Answer::Data(state_afterwards)
+        }
+        (RequestKind::OutdateByGeneration(request), Some(peer)) => {
+            cut_links::answer(system, &hostname::host(system)?, peer, &request)?;
+            Answer::Data(DataState::Outdated)
         }
         (RequestKind::Moved(news), Some(peer)) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)

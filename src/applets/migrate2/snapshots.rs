@@ -62,6 +62,10 @@ pub(super) fn inspect_several(
     if may_be_for_start {
         // A start on a shared resource also needs to know which domUs use which disks here.
         host_state.add_facts_for_start(system, &mut snapshots[0]);
+        if let Some(peer) = context.asked_by {
+            let drbd = &host_state.drbd;
+            drbd.add_generations_for_lost_peer(system, peer, &mut snapshots[0]);
+        }
     }
     Ok(snapshots)
 }

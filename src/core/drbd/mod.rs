@@ -9,6 +9,7 @@
 pub mod generation;
 pub(crate) mod layout;
 pub mod links;
+pub mod outdating;
 pub(crate) mod policies;
 mod replica;
 mod resource_config;

@@ -218,12 +218,13 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             DrbdLink::of(peer, disk.configured).display_name()
         ));
     }
-    Some(if is_newest(disk, local) {
-        msg!(
+    if is_newest(disk, local) {
+        return Some(msg!(
             "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
             name
-        )
-    } else if may_be_newest(disk) {
+        ));
+    }
+    let warning = if may_be_newest(disk) {
         msg!(
             "WARNING: the data of {} here may be older than on the dead host.",
             name
@@ -233,5 +234,19 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             "WARNING: the data of {} here is older than on the dead host: its last writes are lost.",
             name
         )
-    })
+    };
+    Some(Message::join(
+        [warning].into_iter().chain(data_age(disk)),
+        "\n",
+    ))
+}
+
+/// How old the data of a disk is that has lost its peer, if that is known.
+pub(crate) fn data_age(disk: &DiskOnHost<'_>) -> Option<Message> {
+    let since = disk.last_replicated?;
+    Some(msg!(
+        "DRBD {} was last replicated at {}.",
+        disk.name(),
+        since
+    ))
 }

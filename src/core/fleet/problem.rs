@@ -283,8 +283,8 @@ pub enum PrimaryFix {
 /// What a lost connection means on one of its hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkEffect {
-    /// The domU runs here.
-    NotReplicated(Connection),
+    /// The domU runs here. It has had one copy since that time, if that is known.
+    NotReplicated(Connection, Option<Moment>),
     /// The domU runs here, and a third host gets its writes. The string is its name for messages.
     StillReplicatedTo(String),
     /// The domU is not running here, although this is its home and no migration took it away.
@@ -651,7 +651,15 @@ impl Interruption {
 impl LinkEffect {
     fn describe(&self, peer: &str) -> Message {
         match self {
-            LinkEffect::NotReplicated(state) => {
+            LinkEffect::NotReplicated(state, Some(since)) => {
+                msg!(
+                    "not replicated since {}, DRBD is {} to {}",
+                    since,
+                    state,
+                    peer
+                )
+            }
+            LinkEffect::NotReplicated(state, None) => {
                 msg!("not replicated, DRBD is {} to {}", state, peer)
             }
             LinkEffect::StillReplicatedTo(other) => {

@@ -71,6 +71,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         may_go_down: false,
         taken_over: Default::default(),
         stalled_resyncs: Default::default(),
+        last_replicated: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),
         host: end.host.clone(),

@@ -61,6 +61,8 @@ pub(crate) enum Ability {
     FailoverByHostName,
     /// Its inventory leaves out Xen's service domains.
     OmitsServiceDomains,
+    /// It outdates its replicas for a host that shows that they have nothing newer.
+    OutdatesByGeneration,
 }
 
 /// How a host sends a domU.
@@ -117,7 +119,7 @@ impl Release {
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
             Ability::FailoverByHostName => Release::Current,
             Ability::FailoverResults | Ability::MorePassedCommands => Release::V0_6,
-            Ability::OmitsServiceDomains => Release::Current,
+            Ability::OmitsServiceDomains | Ability::OutdatesByGeneration => Release::Current,
         };
         self >= since
     }

@@ -20,6 +20,7 @@ impl Inventory {
             awaiting_autostart,
             last_seen_elsewhere,
             last_primaries,
+            last_replicated,
             snapshots,
             problems,
             configured,
@@ -77,6 +78,7 @@ impl Inventory {
         self.replicas.extend(replicas);
         self.configured.extend(configured);
         self.last_primaries.extend(last_primaries);
+        self.last_replicated.extend(last_replicated);
         self.guests_while_disconnected
             .extend(guests_while_disconnected);
         add_missing(&mut self.read_errors, read_errors);

@@ -114,6 +114,9 @@ pub struct Inventory {
     /// Which other host has last used each resource. Releases before 0.7.0 do not send it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_primaries: LastPrimaries,
+    /// When each replica that lacks a connection was last seen UpToDate beside another.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_replicated: BTreeMap<ResourceName, Moment>,
     /// The snapshots of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ends")]

@@ -39,6 +39,7 @@ pub(crate) use receive::start_of_receive_request;
 pub(crate) use writing::scope_word;
 
 use crate::core::action::{Action, ReceiveChecks};
+use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::Inquiry;
@@ -110,6 +111,8 @@ pub enum RequestKind {
     Absences(Vec<SurvivorView>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate { resource: ResourceName },
+    /// Likewise, but only if the data here has nothing newer. Releases before 0.8.0 refuse this verb.
+    OutdateByGeneration(OutdateRequest),
     /// `disk move` has replaced the replica of this host. Releases before 0.7.0 refuse this verb.
     Moved(MoveNews),
     /// Do these steps of a migration that the peer controls.

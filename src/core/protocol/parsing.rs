@@ -10,6 +10,7 @@ use super::{
     Request, RequestKind, TAGGED_LINES_OPTION,
 };
 use crate::core::action::Action;
+use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::PROTOCOL;
@@ -123,6 +124,9 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("outdate", [resource]) => {
             let resource = resource.parse().ok()?;
             Some(RequestKind::Outdate { resource })
+        }
+        ("outdate-if", [kind, words @ ..]) if !words.is_empty() => {
+            OutdateRequest::from_words(kind, words).map(RequestKind::OutdateByGeneration)
         }
         ("moved", [resource, number, hosts @ ..]) if !hosts.is_empty() => {
             Some(RequestKind::Moved(MoveNews {

@@ -49,6 +49,9 @@ impl fmt::Display for Request {
                 format!("absences{}", with_spaces(&words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
+            RequestKind::OutdateByGeneration(request) => {
+                format!("outdate-if{}", with_spaces(&request.to_words()))
+            }
             RequestKind::Moved(news) => format!(
                 "moved {} {}{}",
                 news.resource,

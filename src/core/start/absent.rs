@@ -157,7 +157,7 @@ pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
 
 /// Whether DRBD tries in vain to reach the peer, and does not show it as Primary. In the other
 /// states of a connection the two hosts have met, or somebody has disconnected them.
-fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
+pub(super) fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
     let state = link.connection();
     matches!(
         state,

@@ -67,6 +67,11 @@ impl StartCause {
         matches!(self, Self::Boot | Self::DaemonRetry)
     }
 
+    /// Whether the start may have hosts outdate their replicas, if only DRBD cannot reach them.
+    pub(crate) fn may_outdate_peers(self) -> bool {
+        self.is_automatic() || matches!(self, Self::Operator | Self::Restart)
+    }
+
     /// Whether a maintenance forbids the start. A failover, a cold move and a restart are allowed,
     /// because their domU was running until a moment ago.
     pub(crate) fn is_blocked_by_maintenance(self) -> bool {

@@ -28,6 +28,7 @@ pub(crate) mod hotplug_script;
 pub(crate) mod inspect;
 pub(crate) mod inventory;
 pub(crate) mod login_sessions;
+mod lost_peers;
 pub(crate) mod lvm;
 mod nested_groups;
 mod pci;

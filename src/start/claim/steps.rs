@@ -15,6 +15,7 @@ use crate::core::start::{StartCause, shared};
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::act::actions;
+use crate::host::cut_links;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
@@ -34,6 +35,7 @@ impl Claim<'_> {
                 autostart_files::save_boot_state(system, boot_state)?;
             }
             ClaimStep::SetFencing => {
+                self.outdate_absent_peers(step)?;
                 for (name, proof) in self.permit.proofs() {
                     set_fencing(system, &self.host_state.drbd, name, *proof)?;
                 }
@@ -43,7 +45,10 @@ impl Claim<'_> {
                     self.promote_one(name, *proof)?;
                 }
             }
-            ClaimStep::CheckDrbd => self.check_drbd()?,
+            ClaimStep::CheckDrbd => {
+                self.check_drbd()?;
+                self.outdate_absent_peers(step)?;
+            }
             // `run_steps` stops before this step, which `create_in_turn` does.
             ClaimStep::Create => {}
             ClaimStep::CheckDomu => {
@@ -61,6 +66,16 @@ impl Claim<'_> {
             ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
         }
         Ok(None)
+    }
+
+    /// Makes true what [`Proof::OutdatedOverSsh`] rests on.
+    fn outdate_absent_peers(&self, step: ClaimStep) -> Result<(), Message> {
+        let proofs = self.permit.proofs().iter();
+        let cut_off = proofs.filter(|(_, proof)| *proof == Proof::OutdatedOverSsh);
+        let names = Vec::from_iter(cut_off.map(|(name, _)| name.clone()));
+        let (us, drbd) = (&self.host_state.host, &self.host_state.drbd);
+        let needs_bid = step == ClaimStep::SetFencing;
+        cut_links::outdate_for_claim(self.system, us, drbd, &names, needs_bid)
     }
 
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {

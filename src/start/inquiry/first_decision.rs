@@ -15,6 +15,7 @@ use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::placement::DesiredState;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
+use crate::core::stored::status_file::Moment;
 use crate::core::words::names::{DomuName, HostName, unique};
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
@@ -22,6 +23,9 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::{old_copies, placement};
 use crate::system::System;
+
+/// How long a boot waits for DRBD to connect, before it has the absent hosts outdate their replicas.
+const DRBD_PATIENCE_SECONDS: u64 = 180;
 
 impl StartInquiry {
     /// The decision before the domU's lock is taken. The other hosts are asked only if their
@@ -41,8 +45,14 @@ impl StartInquiry {
         {
             decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
         }
-        if matches!(decision, Decision::Wait(_)) && self.may_answers_end_wait(host_state, wanted) {
-            let answers = self.ask(system, host_state, wanted.planned);
+        let has_waited = has_waited_for_drbd(system, host_state, wanted, boot_state);
+        if matches!(decision, Decision::Wait(_))
+            && (has_waited || self.may_answers_end_wait(host_state, wanted))
+        {
+            let mut answers = self.ask(system, host_state, wanted.planned);
+            if wanted.cause.is_automatic() && !has_waited {
+                answers.own_generations.clear();
+            }
             return wanted.preview_decision(system, host_state, boot_state, &answers);
         }
         let is_shared_only_and_away =
@@ -124,6 +134,24 @@ impl StartInquiry {
         let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
         absent.any(|link| link.hosts.iter().any(has_answered))
     }
+}
+
+/// Whether an automatic start has waited long enough, and a peer is still absent.
+fn has_waited_for_drbd(
+    system: &dyn System,
+    host_state: &HostState,
+    wanted: WantedStart<'_>,
+    boot_state: &BootState,
+) -> bool {
+    let decisions = boot_state.domus.get(wanted.planned.boot_state_key());
+    let now = Moment::from(system.now());
+    let is_long_ago = |since: Moment| now.0.abs_diff(since.0) >= DRBD_PATIENCE_SECONDS;
+    let mut resources = own_resources_of(&wanted.planned.disks).into_iter();
+    wanted.cause.is_automatic()
+        && decisions
+            .and_then(|it| it.waiting_since())
+            .is_some_and(is_long_ago)
+        && resources.any(|name| !host_state.drbd.absent_links(name).is_empty())
 }
 
 /// Whether one of the domU's resources, its own or a shared one, has both an absent and a connected

@@ -46,7 +46,13 @@ impl StartInquiry {
         }
         // `owners` has a domU's resources in a row. The domU is asked about once, with the first.
         domus.dedup_by_key(|(domu, _)| *domu);
-        self.ask_hosts(system, host_state, &inventory::peers(host_state), &domus);
+        self.ask_hosts(
+            system,
+            host_state,
+            &inventory::peers(host_state),
+            &domus,
+            &[],
+        );
     }
 }
 

@@ -17,7 +17,7 @@ mod under_lock;
 use crate::core::fleet::Fleet;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
-use crate::core::storage::{all_resources_of, shared_resources_of};
+use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
@@ -159,12 +159,15 @@ impl StartInquiry {
         let resources = all_resources_of(&planned.disks);
         let hosts = hosts_to_ask(system, host_state, planned);
         self.check_own_declarations(system, host_state, &resources);
-        let mut snapshots = self.ask_hosts(
-            system,
-            host_state,
-            &hosts,
-            &[(&planned.domu, resources.clone())],
-        );
+        // An absent host may have no config that names these.
+        let mut cut_off = Vec::from_iter(own_resources_of(&planned.disks).into_iter().cloned());
+        cut_off.retain(|name| !host_state.drbd.absent_links(name).is_empty());
+        let domus = [(&planned.domu, resources.clone())];
+        let mut snapshots = self.ask_hosts(system, host_state, &hosts, &domus, &cut_off);
+        cut_off.retain(|name| {
+            let mut answered = snapshots.iter().map(|there| &there.host);
+            answered.any(|host| host_state.drbd.is_cut_off_from(name, host))
+        });
         snapshots.extend_from_slice(&self.kept_snapshots);
         let declared_dead =
             self.check_peer_declarations(system, host_state, &snapshots, &resources);
@@ -178,6 +181,7 @@ impl StartInquiry {
             not_sent_to: self.not_sent_to(&unanswered_hosts),
             unanswered_hosts,
             declared_dead,
+            own_generations: host_state.drbd.generations(system, &cut_off),
             disconnected_for_move: self.disconnected_for_move.clone(),
             // Only `ask_under_lock` looks for that.
             name_taken_by: None,
@@ -212,13 +216,15 @@ impl StartInquiry {
     }
 
     /// Asks `hosts` about these domUs, saves their marks here, and returns their snapshots. The
-    /// resources beside each domU are not sent: they only decide whose marks are trusted.
+    /// resources beside each domU are not sent: they only decide whose marks are trusted. The
+    /// snapshots have the `named` ones in any case.
     fn ask_hosts(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
         hosts: &[HostName],
         domus: &[(&DomuName, Vec<&ResourceName>)],
+        named: &[ResourceName],
     ) -> Vec<DomuSnapshot> {
         let Some((first, _)) = domus.first() else {
             return Vec::new();
@@ -227,7 +233,7 @@ impl StartInquiry {
         hosts.retain(|host| self.is_worth_asking(host));
         let wanted: Vec<_> = domus
             .iter()
-            .map(|(domu, _)| ((*domu).clone(), vec![]))
+            .map(|(domu, _)| ((*domu).clone(), named.to_vec()))
             .collect();
         let snapshots = self.peers.ask_all(system, &hosts, &wanted);
         // One line of the log for each host that has failed, under the name of the first domU.

@@ -86,6 +86,12 @@ pub struct DomuDecisions {
 }
 
 impl DomuDecisions {
+    /// Since when the domU has waited, for whatever reasons.
+    pub(crate) fn waiting_since(&self) -> Option<Moment> {
+        let waits = self.entries.iter().rev().take_while(|it| !it.is_final());
+        waits.last().map(|first| first.since)
+    }
+
     /// The domU's name, or the file name if the config is invalid.
     pub fn name<'a>(&'a self, file: &'a str) -> &'a str {
         self.domu.as_deref().unwrap_or(file)

@@ -67,7 +67,7 @@ impl<'a> Domu<'a> {
         if on.running_domain().is_some() {
             return match disk.second_up_to_date_link() {
                 Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
-                None => LinkEffect::NotReplicated(connection.clone()),
+                None => LinkEffect::NotReplicated(connection.clone(), disk.last_replicated),
             };
         }
         let is_away_by_state_file = on.sent_to().is_some();

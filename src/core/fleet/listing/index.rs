@@ -219,6 +219,7 @@ impl<'a> InventoryIndex<'a> {
         let (name, inventory) = (disk.name(), self.inventory);
         disk.used_by = self.users.get(name).copied();
         disk.last_primary = inventory.last_primaries.get(name);
+        disk.last_replicated = inventory.last_replicated.get(name).copied();
         disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
         let guests = inventory
             .guests_while_disconnected

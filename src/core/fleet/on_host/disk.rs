@@ -43,6 +43,8 @@ pub struct DiskOnHost<'a> {
     pub used_by: Option<&'a DomuName>,
     /// The other host that has last used the resource.
     pub last_primary: Option<&'a LastPrimary>,
+    /// If a connection is lost: when the disk was last seen UpToDate beside another.
+    pub last_replicated: Option<Moment>,
     /// Since when the resync has made no progress, if that is long.
     pub resync_stalled_since: Option<Moment>,
     /// The hosts that count as dead for it, by the declarations in this host's inventory.
@@ -59,6 +61,7 @@ impl<'a> DiskOnHost<'a> {
             replica,
             used_by: None,
             last_primary: None,
+            last_replicated: None,
             resync_stalled_since: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,

@@ -71,7 +71,9 @@ fn is_still_proved(replica: &Replica, configured: &ResourceConfig, original_proo
     let mut others = links.iter().filter(|link| !link.is_secondary());
     match original_proof {
         // A peer that is StandAlone by now may have come back, and been refused as a split brain.
-        Proof::DeclaredDeadEarlier => others.all(DrbdLink::is_trying_to_connect),
+        Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh => {
+            others.all(DrbdLink::is_trying_to_connect)
+        }
         Proof::PeersWithoutData => others
             .all(|link| link.is_trying_to_connect() && (link.is_diskless || link.is_outdated())),
         // Here StandAlone is expected: the move itself has disconnected the peers.

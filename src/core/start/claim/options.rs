@@ -61,6 +61,7 @@ fn lifts_fencing(proof: Proof) -> bool {
         Proof::Quorum
         | Proof::DeclaredDeadEarlier
         | Proof::PeersWithoutData
+        | Proof::OutdatedOverSsh
         | Proof::DisconnectedForMove => true,
         // No peer is absent, or only outdated ones, next to which fencing allows a promotion.
         Proof::AllPeersSecondary | Proof::OutdatedPeers => false,

@@ -20,6 +20,10 @@ pub enum Proof {
     /// it lost the connection. It does not know whether an admin has forced a promotion there
     /// since.
     OutdatedPeers,
+    /// The absent peers answer over ssh, and have nothing newer. The claim has them outdate their
+    /// replicas before the promotion, and confirm that after it: in between, DRBD may have connected
+    /// and ended the mark.
+    OutdatedOverSsh,
     /// A person has confirmed that the absent peers are dead, or the cluster has fenced them.
     DeadPeers,
     /// A person has declared the absent peers dead earlier, and the metadata shows that they have
@@ -52,7 +56,11 @@ impl Proof {
     /// the promotion, it may be starting the domU as well. The proofs of [`proof_from_drbd`] need
     /// no such rule, because DRBD can be asked for them again after the promotion.
     pub(crate) fn covers_only_known_peers(self) -> bool {
-        self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
+        self.allows_force()
+            || matches!(
+                self,
+                Proof::PeersWithoutData | Proof::DisconnectedForMove | Proof::OutdatedOverSsh
+            )
     }
 }
 

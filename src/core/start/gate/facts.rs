@@ -1,5 +1,6 @@
 //! The input of the gate: what this host shows of a domU, and what the other hosts have answered.
 
+use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -15,6 +16,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::xen::Domain;
+use std::collections::BTreeMap;
 
 /// What this host knows about a domU with a valid config.
 #[derive(Debug, Clone)]
@@ -83,6 +85,9 @@ pub struct PeerAnswers {
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.
     pub declared_dead: Vec<DeadHost>,
+    /// The generations of the replicas here that DRBD cannot connect to a host which has answered.
+    /// Without them, no start has another host outdate its replica.
+    pub own_generations: BTreeMap<ResourceName, DataGeneration>,
     /// In a cold move: the resources whose absent hosts both ends have disconnected before the
     /// shutdown.
     pub disconnected_for_move: Vec<ResourceName>,

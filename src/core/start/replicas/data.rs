@@ -21,9 +21,9 @@ pub(super) fn check_current(
 ) -> Result<(), Note> {
     // In the rollback of a cold move, a failed disk is judged as UpToDate if a peer has its data.
     let mut as_judged = claim::replica_for_start(replica, facts.cause);
-    // DRBD calls a disk only Consistent if an absent peer may have newer data. But a declaration
-    // counts only while this disk is ahead of the dead peer, so the disk is judged as UpToDate.
-    if proof == Proof::DeclaredDeadEarlier {
+    // DRBD calls a disk only Consistent if an absent peer may have newer data. But these proofs
+    // hold only if the generations show that it has none, so the disk is judged as UpToDate.
+    if matches!(proof, Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh) {
         as_judged = absent::with_consistent_as_up_to_date(as_judged);
     }
     if let Some(objection) = objection_to_data(&as_judged, configured, facts) {

@@ -9,6 +9,7 @@
 //! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
 //! drbd.conf says about it.
 
+mod cut_off;
 mod data;
 mod peers;
 
@@ -53,7 +54,8 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
     // others, DRBD's view of the peers decides.
     let proof = match absent::proof_despite_absent_peers(facts, replica, configured) {
         Some(proof) => proof,
-        None => proof_by_peers(facts, replica, configured)?,
+        None => proof_by_peers(facts, replica, configured)
+            .or_else(|objection| cut_off::proof(facts, replica, configured, objection))?,
     };
     data::check_current(facts, replica, configured, proof)?;
     Ok(proof)
@@ -137,6 +139,10 @@ pub(super) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
     match proof {
         Proof::AllPeersSecondary => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
         Proof::OutdatedPeers => msg!("DRBD {} is UpToDate here alone", name),
+        Proof::OutdatedOverSsh => msg!(
+            "DRBD {} has nothing newer on the hosts that only ssh reaches, and is outdated there first",
+            name
+        ),
         Proof::Quorum => msg!(
             "DRBD {} has quorum without {}",
             name,

@@ -16,7 +16,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES, LAST_REPLICATED};
 use crate::host::store::disk_jobs;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
@@ -144,7 +144,13 @@ pub(crate) fn take_inventory(
     marks.retain(|domu, _| filter.has_domu(domu));
     let mut last_primaries = LAST_PRIMARIES.known_entries(system);
     last_primaries.retain(|name, _| filter.has_resource(name));
+    let mut last_replicated = LAST_REPLICATED.known_entries(system);
+    last_replicated.retain(|name, _| {
+        drbd.kernel_replica(name)
+            .is_some_and(|it| !it.is_connected())
+    });
     Ok(Inventory {
+        last_replicated,
         last_primaries,
         unfinished_disks: disk_jobs::read_all(system),
         cancelled_disk_jobs: disk_jobs::CANCELLED.known_entries(system),

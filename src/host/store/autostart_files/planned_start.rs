@@ -33,6 +33,12 @@ pub(crate) struct PlannedStart {
 }
 
 impl PlannedStart {
+    /// The name of a config in the boot state: its file name if it is in the folder of the configs that
+    /// start at boot, and otherwise its path.
+    pub(crate) fn boot_state_key(&self) -> &str {
+        self.boot_file_name().unwrap_or(&self.path)
+    }
+
     /// The config's file name in [`FOLDER`]; `None` if it is somewhere else.
     pub(crate) fn boot_file_name(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')

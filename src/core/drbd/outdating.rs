@@ -1,0 +1,151 @@
+//! When a replica lets itself be marked `Outdated` by a host that DRBD has lost, and that reaches it
+//! over ssh. DRBD does not promote such a replica, keeps the mark on disk, and ends it with a resync.
+//!
+//! The *asker* sends its data generations. The host that is asked compares them with its own, and
+//! outdates all resources of the request or none.
+//!
+//! An older replica always yields. Of two equal ones either could, and they must never both. So a
+//! host saves a *bid* before it asks for an equal one, if it is not outdated itself by then. A host
+//! with a bid yields only to a host whose name comes before its own. The bid stays until DRBD is
+//! connected, because its request may still arrive after the process that sent it has died.
+
+use super::generation::DataGeneration;
+use super::links::links;
+use super::{Disk, Replica, ResourceConfig, Role};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, join};
+use crate::msg;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The request to outdate replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutdateRequest {
+    /// The asker's generation of each resource.
+    pub generations: BTreeMap<ResourceName, DataGeneration>,
+    /// The asker has saved its bid, so an equal replica yields too.
+    pub has_bid: bool,
+}
+
+/// The data of a replica, compared with the asker's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Age {
+    Older,
+    Equal,
+    Newer,
+}
+
+/// `None` if the replica may be in use, or cannot show its age: it is connected to the asker, its
+/// disk is not attached, or both have gone on alone. It needs its `data_generation`.
+pub(crate) fn age(
+    replica: &Replica,
+    configured: &ResourceConfig,
+    asker: &HostName,
+    of_asker: &DataGeneration,
+) -> Option<Age> {
+    let links = links(replica, Some(configured));
+    let link = links.iter().find(|link| link.leads_only_to(asker))?;
+    let is_idle = replica.role == Role::Secondary
+        && !replica.peer_is_primary()
+        && configured.is_all_in_kernel(replica);
+    let mut disks = replica.volumes.iter().map(|volume| &volume.disk);
+    let is_attached =
+        |disk: &Disk| disk.may_be_newest() || matches!(disk, Disk::Outdated | Disk::Inconsistent);
+    if !is_idle || link.is_connected() || link.is_diskless || !disks.clone().all(is_attached) {
+        return None;
+    }
+    // Its UUIDs may be those of a resync or of new metadata, and it has no data to lose.
+    if disks.all(|disk| *disk == Disk::Inconsistent) {
+        return Some(Age::Older);
+    }
+    let own = replica.data_generation.as_ref()?;
+    if of_asker.is_newer_than(own) {
+        return Some(Age::Older);
+    }
+    if own.current != of_asker.current {
+        return own.is_newer_than(of_asker).then_some(Age::Newer);
+    }
+    // DRBD's handler may have outdated the asker before any write has begun a generation here.
+    Some(if link.is_outdated() && replica.may_be_newest() {
+        Age::Newer
+    } else {
+        Age::Equal
+    })
+}
+
+/// Whether a volume of the replica still has to be outdated.
+pub(crate) fn needs_outdating(replica: &Replica) -> bool {
+    replica.volumes.iter().any(|it| it.disk.may_be_newest())
+}
+
+impl OutdateRequest {
+    /// The resources that `host` has to outdate, or why it refuses. `replicas` and `configured` are
+    /// what it shows, and `has_own_bid` whether it has a bid for one of the resources.
+    pub fn resources_to_outdate<'a>(
+        &self,
+        (host, asker): (&HostName, &HostName),
+        replicas: &[Replica],
+        configured: &'a [ResourceConfig],
+        has_own_bid: bool,
+    ) -> Result<Vec<&'a ResourceConfig>, Message> {
+        let mut to_outdate = Vec::new();
+        let mut keeps_its_bid = has_own_bid;
+        for (name, of_asker) in &self.generations {
+            let refusal = || msg!("DRBD {} may be in use there, or have newer data", name);
+            let replica = replicas.iter().find(|it| it.resource == *name);
+            let file = configured.iter().find(|it| it.resource == *name);
+            let (replica, file) = replica.zip(file).ok_or_else(refusal)?;
+            let age = age(replica, file, asker, of_asker);
+            match age {
+                Some(Age::Older) => {}
+                Some(Age::Equal) if self.has_bid || !needs_outdating(replica) => {}
+                _ => return Err(refusal()),
+            }
+            if needs_outdating(replica) {
+                to_outdate.push(file);
+            }
+            // Both hosts must see the same order, so the asker's name is that of drbd.conf.
+            let mut links = links(replica, Some(file)).into_iter();
+            let comes_first =
+                links.any(|it| it.leads_only_to(asker) && it.host().is_some_and(|it| host < it));
+            keeps_its_bid &= comes_first && age == Some(Age::Equal) && replica.may_be_newest();
+        }
+        if keeps_its_bid {
+            return Err(msg!("a start has begun there, and goes first"));
+        }
+        Ok(to_outdate)
+    }
+
+    /// `older` or `bid`, and `RESOURCE/CURRENT,…/BITMAP,…` for each resource.
+    pub(crate) fn to_words(&self) -> Vec<String> {
+        let mut words = vec![if self.has_bid { "bid" } else { "older" }.to_string()];
+        for (name, generation) in &self.generations {
+            let current = join(&generation.current, ",");
+            let bitmap = join(&generation.bitmap_uuids, ",");
+            words.push(format!("{name}/{current}/{bitmap}"));
+        }
+        words
+    }
+
+    pub(crate) fn from_words(kind: &str, words: &[&str]) -> Option<OutdateRequest> {
+        let uuids = |list: &str| -> Option<BTreeSet<u64>> {
+            list.split_terminator(',')
+                .map(|it| it.parse().ok())
+                .collect()
+        };
+        let mut generations = BTreeMap::new();
+        for word in words {
+            let [name, current, bitmap] = word.split('/').collect::<Vec<_>>()[..] else {
+                return None;
+            };
+            let generation = DataGeneration {
+                current: uuids(current).filter(|all| !all.is_empty())?,
+                bitmap_uuids: uuids(bitmap)?,
+            };
+            generations.insert(name.parse().ok()?, generation);
+        }
+        matches!(kind, "bid" | "older").then(|| OutdateRequest {
+            generations,
+            has_bid: kind == "bid",
+        })
+    }
+}

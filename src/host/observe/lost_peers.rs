@@ -1,0 +1,50 @@
+//! Reads the data generations by which hosts compare their replicas while DRBD cannot connect them.
+
+use crate::core::drbd::generation::DataGeneration;
+use crate::core::drbd::{DrbdVersion, Replica, Role};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::drbd::get_gi;
+use crate::host::observe::inspect::DrbdState;
+use crate::system::System;
+use std::collections::BTreeMap;
+
+impl DrbdState {
+    /// Whether that host has a disk of the resource, and is not connected.
+    pub(crate) fn is_cut_off_from(&self, name: &ResourceName, host: &HostName) -> bool {
+        let absent = self.absent_links(name);
+        absent.iter().any(|link| link.leads_only_to(host))
+    }
+
+    /// The generations of these resources. One that cannot be read or trusted is left out.
+    pub(crate) fn generations(
+        &self,
+        system: &dyn System,
+        names: &[ResourceName],
+    ) -> BTreeMap<ResourceName, DataGeneration> {
+        let is_understood = matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9));
+        let is_attached = |it: &Replica| it.volumes.iter().all(|volume| !volume.disk.is_lost());
+        let mut names = names.to_vec();
+        names.retain(|name| is_understood && self.kernel_replica(name).is_some_and(is_attached));
+        // A permission rests on these, so nothing that was read ahead is used.
+        get_gi::ReadAhead::default().generations(system, &names)
+    }
+
+    /// Shows a host that DRBD has lost how old the idle replicas here are.
+    pub(crate) fn add_generations_for_lost_peer(
+        &self,
+        system: &dyn System,
+        peer: &HostName,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let names = snapshot.resources_where(|it| {
+            it.replica.role == Role::Secondary && self.is_cut_off_from(&it.replica.resource, peer)
+        });
+        let mut generations = self.generations(system, &names);
+        for resource in &mut snapshot.replicas {
+            if let Some(generation) = generations.remove(&resource.replica.resource) {
+                resource.replica.data_generation = Some(generation);
+            }
+        }
+    }
+}
