@@ -12,7 +12,7 @@
 //! for each violated property the shortest sequence of events.
 //!
 //! `failover`, the word that a host is dead, a cold move without a third replica, and a start on a
-//! shared resource have models of their own.
+//! shared resource or without DRBD's link have models of their own.
 //!
 //! Not modelled: migrations, quorum, more than two hosts, more than one disk, a domU
 //! that ends for good, commands of an operator except `xl create` and the one that status names,
@@ -20,6 +20,7 @@
 //! domain yet.
 
 mod cold_move;
+mod cut_link;
 mod dead_host;
 mod drbd;
 mod failover;
