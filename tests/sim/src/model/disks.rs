@@ -211,6 +211,9 @@ impl Fleet {
             }
             return;
         }
+        if replica.stays_outdated {
+            return;
+        }
         // With DRBD 9, an UpToDate peer does not end the doubt about an absent one.
         if self.host(host).drbd != DrbdVersion::V9 || !replica.disks.contains(&Disk::Consistent) {
             let replica = self.replica_mut(host, resource).expect("a replica");

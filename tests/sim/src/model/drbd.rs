@@ -154,6 +154,10 @@ pub struct Replica {
     /// It lost its power while it was Primary, and has not compared its data with a peer since.
     #[serde(default)]
     pub crashed: bool,
+    /// `outdate` has marked it. An equal peer that is connected already does not end that. A new
+    /// connection does, or a peer that stops being Primary (`sanitize_state`).
+    #[serde(default)]
+    pub stays_outdated: bool,
     /// How many KiB of the disk have changed without DRBD's knowledge.
     #[serde(default)]
     pub corrupt: u64,
@@ -313,6 +317,7 @@ impl Replica {
             quorate: false,
             suspended_by_user: false,
             crashed: false,
+            stays_outdated: false,
             corrupt: 0,
             current: generation,
             exposed: generation,
@@ -656,6 +661,11 @@ impl Fleet {
         replica.role = Role::Secondary;
         replica.explicit = false;
         replica.bump_on_write = false;
+        for peer in self.partition(host, resource) {
+            self.replica_mut(&peer, resource)
+                .expect("a peer")
+                .stays_outdated = false;
+        }
         self.log(format!("{host}: {resource} is Secondary"));
         self.refresh_seen();
         Ok(())

@@ -181,6 +181,7 @@ impl Fleet {
         for end in &ends {
             self.meet_diskless_primary(end.host, resource, end.peer);
             let replica = self.replica_mut(end.host, resource).expect("a replica");
+            replica.stays_outdated = false;
             replica.crashed &= is_v9 || !are_compared;
             let link = replica.peers.get_mut(end.peer).expect("a connection");
             link.state = Connection::Connected;

@@ -192,15 +192,21 @@ pub fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
     if let Some(replica) = f.replica_mut(host, name) {
         replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
         replace(&mut replica.disks, &Disk::Consistent, &Disk::Outdated);
+        replica.stays_outdated = true;
     }
     f.refresh_seen();
     Printed::ok("")
 }
 
-/// DRBD refuses to outdate a Primary or a connected replica.
+/// DRBD refuses to outdate a Primary. 8.4 also refuses for a connected replica, and 9 only beside a
+/// Primary (`local_disk_may_be_outdated`).
 pub fn may_be_outdated(f: &Fleet, host: &str, name: &str) -> bool {
     let replica = f.replica(host, name);
-    replica.is_some_and(|r| r.role != Role::Primary && r.connected().count() == 0)
+    let is_v9 = f.host(host).drbd == DrbdVersion::V9;
+    replica.is_some_and(|r| {
+        let mut peers = r.connected();
+        r.role != Role::Primary && peers.all(|(_, link)| is_v9 && link.seen_role != Role::Primary)
+    })
 }
 
 fn minor(f: &Fleet, name: &str) -> u32 {
