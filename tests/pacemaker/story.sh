@@ -11,7 +11,7 @@ real=
 
 # Without the sandbox, because DRBD's handlers must reach the namespaces of the cluster.
 lab() {
-	"$built/examples/lab" --no-sandbox --tool "$built/xen-drbd" --dir "$dir/hosts" "$@"
+	"$built/examples/lab" --no-sandbox --tool "$executable" --dir "$dir/hosts" "$@"
 }
 
 fail() {
@@ -47,7 +47,7 @@ hosts() {
 	export NODES="$a $b"
 	[ "$1" = 2 ] || NODES="$NODES $c"
 	shift
-	"$built/examples/lab" --tool "$built/xen-drbd" new "$dir/hosts" --pace 0.1 --pacemaker "$@" >/dev/null
+	"$built/examples/lab" --tool "$executable" new "$dir/hosts" --pace 0.1 --pacemaker "$@" >/dev/null
 	# The cluster has the domUs now.
 	rm -f "$dir"/hosts/hosts/*/root/etc/xen/drbd-auto/*.cfg
 	# Where xen-drbd finds out which domUs are the cluster's. On each host it leads to that host's own.
@@ -58,7 +58,7 @@ hosts() {
 # Boots the hosts of the cluster, whose agents and plugs act on the simulated ones.
 join_lab_and_cluster() {
 	for agent in domu hosts fence_xen_drbd; do
-		mkdir -p "$dir/agents" && ln -sf "$built/xen-drbd" "$dir/agents/$agent"
+		mkdir -p "$dir/agents" && ln -sf "$executable" "$dir/agents/$agent"
 	done
 	# The fencer is real, and the lab refuses this program.
 	ln -sf /usr/bin/pkill "$dir/agents"

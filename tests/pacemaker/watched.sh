@@ -5,7 +5,7 @@ export ROOTS="$dir/hosts/hosts"
 
 # Simulated hosts with Pacemaker's packages and a power table, and no cluster yet. $1: the lab's preset, and further options.
 fleet() {
-	"$built/examples/lab" --tool "$built/xen-drbd" new "$dir/hosts" --pace 0.1 --pacemaker --preset "$@" >/dev/null
+	"$built/examples/lab" --tool "$executable" new "$dir/hosts" --pace 0.1 --pacemaker --preset "$@" >/dev/null
 	NODES=$(cd "$ROOTS" && echo *)
 	export NODES
 	for node in $NODES; do equip "$node"; done
@@ -92,10 +92,32 @@ qnetd_boots() {
 	until_so "$1 serves" ./cluster run "$1" sh -c 'corosync-qnetd-tool -s >/dev/null 2>&1'
 }
 
-# $1: a host that is cut off. Its watchdog resets it before $2 counts it as fenced.
+# $1: a host that is cut off. Its watchdog resets it at least five seconds before $2 counts it as fenced.
 is_reset_in_time() {
 	until_so "the fence of $1 is complete" has_fenced "$2" "$1"
 	grep -qs "^$1 " "$CLUSTER_DIR/resets" || fail "$1 counts as fenced, and was not reset"
+	margin=$(($(fenced_at "$2" "$1") - $(sed -n "s/^$1 //p" "$CLUSTER_DIR/resets" | tail -n 1)))
+	echo "$name: $1 was reset $margin ms before its fence was complete"
+	[ $margin -ge 5000 ] || fail "that is too late"
+}
+
+# When $1 has counted $2 as fenced, in milliseconds.
+fenced_at() {
+	line=$(grep "Operation 'off' targeting $2.*OK" "$CLUSTER_DIR/$1/var/log/pacemaker/pacemaker.log" | tail -n 1)
+	[ -n "$line" ] || fail "the log of $1 has no fence of $2"
+	date +%s%3N -d "$(echo "$line" | cut -c 1-19)"
+}
+
+# $1: a host. Its processes stand still for eight seconds.
+stalls() {
+	./cluster freeze "$1"
+	sleep 8
+	./cluster thaw "$1"
+}
+
+# The executable of 0.7.0. It is built at the first time.
+released_tool() {
+	../released/build-old 126d3abc
 }
 
 has_fenced() {

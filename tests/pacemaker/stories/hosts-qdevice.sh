@@ -1,5 +1,5 @@
-# A pair with a qdevice and no switch. The home or the standby loses its power, the home hangs or is cut off, or the two lose each other
-# Ways: home standby hang isolated mended split split-away
+# A pair with a qdevice and no switch. The home or the standby loses its power, the home hangs or is cut off, the qdevice reboots, or the two lose each other
+# Ways: home standby hang isolated stalled reboots mended split split-away
 qdevice_fleet
 before=$(uuid $a)
 case $way in
@@ -18,6 +18,23 @@ hang | isolated)
 	isolate $a
 	is_reset_in_time $a $b
 	writes_on $b
+	;;
+stalled)
+	# The worst moment for a stall: the home has almost noticed that it is alone.
+	isolate $a
+	sleep 11
+	stalls $a
+	is_reset_in_time $a $b
+	writes_on $b
+	;;
+reboots)
+	./cluster kill qnetd-1
+	sleep 25
+	qnetd_boots qnetd-1
+	is_ready_on $a
+	nothing_happens_for_a_while
+	nobody_is_fenced
+	not_restarted $a "$before"
 	;;
 mended)
 	# The cables are back when the fence has begun.

@@ -8,9 +8,7 @@ for network in 0 1; do
 	sleep 20
 done
 for stalled in $a $b; do
-	./cluster freeze "$stalled"
-	sleep 8
-	./cluster thaw "$stalled"
+	stalls "$stalled"
 	sleep 30
 done
 nobody_is_fenced
