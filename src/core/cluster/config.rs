@@ -153,10 +153,11 @@ impl ClusterConfig {
 
     /// The seconds after which a lost host counts as reset.
     pub(crate) fn watchdog_wait(&self) -> u32 {
-        // With a qdevice, that host may wait for the vote first. Pacemaker and sbd then take up to
-        // six seconds to see the result.
+        // With a qdevice, that host may wait for the vote first. Pacemaker and sbd then take
+        // seconds to see the result, and more if the host stalls. tests/pacemaker checks that five
+        // are left.
         if self.has_short_times {
-            SHORT_SYNC_SECONDS + SHORT_WATCHDOG_SECONDS + 11
+            SHORT_SYNC_SECONDS + SHORT_WATCHDOG_SECONDS + 13
         } else if self.qdevice.is_some() {
             SYNC_SECONDS + WATCHDOG_SECONDS + 10
         } else if self.has_watchdog {
