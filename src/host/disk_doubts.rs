@@ -13,7 +13,7 @@ use crate::core::start::DiskDoubt;
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::words::names::{DomuName, unique};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
@@ -156,18 +156,4 @@ pub(super) fn unverified_disks(
         found.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
     }
     found
-}
-
-/// The host of that replica, as far as this host alone can tell.
-pub(super) fn differing_writer(system: &dyn System, snapshot: &DomuSnapshot) -> Option<HostName> {
-    snapshot.replicas.iter().find_map(|here| {
-        let name = &here.replica.resource;
-        let is_owed = growing_disks::owed_verify(system, name).is_some();
-        match DiskDoubt::unverified(here, is_owed, || {
-            LAST_WRITERS.known_entries(system).remove(name)
-        })? {
-            DiskDoubt::Unverified(_, host) | DiskDoubt::UnknownWriter(_, host) => Some(host),
-            _ => None,
-        }
-    })
 }

@@ -5,7 +5,6 @@
 //! disk has been ahead of it. The record counts only while DRBD still shows the same UUIDs.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::{OutlivedDisk, peer_without_disk};
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::words::names::ResourceName;
@@ -58,23 +57,6 @@ pub(crate) fn find(
         (current == recorded).then_some(current)
     };
     names.iter().filter_map(valid_record).collect()
-}
-
-/// The domU's resources on which a peer's disk has failed, and was not outlived here.
-pub(crate) fn uncompared_disks(
-    system: &dyn System,
-    drbd: &DrbdState,
-    domu: &DomuSnapshot,
-) -> Vec<ResourceName> {
-    let mut names = Vec::new();
-    for replica in domu.replicas.iter().map(|it| &it.replica) {
-        if replica.uncompared_peer_volume().is_some()
-            && find(system, drbd, &[&replica.resource]).is_empty()
-        {
-            names.push(replica.resource.clone());
-        }
-    }
-    names
 }
 
 /// The peer's failed disk, as DRBD shows it now. `None` unless DRBD is 8.4 or 9, the peer has lost

@@ -1,20 +1,21 @@
 //! Collects what this host knows about a domU into [`StartFacts`], and asks the gate whether the
 //! domU may start here.
 //!
-//! Collecting also writes, even for a caller that only wants to show the decision. It ends the
-//! declaration about each dead host that DRBD has met again. It also notes which disks have old
-//! data, which a failover has left behind, and removes such a note when it is out of date.
+//! Collecting also drops what DRBD shows to be out of date: the declaration about a dead host that
+//! it has met again, and the note of old data that a failover has left behind. Except for a
+//! forecast, it also saves new notes, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::placement::Placement;
-use crate::core::snapshot::domain_name_kind;
+use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
+use crate::core::start::forecast;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::volume_missing_from_config;
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, ResourceName, has_host};
 use crate::core::words::xen::Domain;
@@ -24,10 +25,18 @@ use crate::host::observe::inspect::HostState;
 use crate::host::outlived_disks;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
-use crate::host::store::autostart_files::PlannedStart;
+use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::system::{LockHolder, System};
+
+/// Why the gate is asked.
+enum Occasion {
+    /// For a start. This is another process that works on the domU.
+    Start(Option<LockHolder>),
+    /// For advice. No other host is contacted.
+    Forecast,
+}
 
 /// A start that the gate is to be asked about: from which config, and for what cause.
 #[derive(Clone, Copy)]
@@ -70,7 +79,8 @@ impl<'a> WantedStart<'a> {
         busy: Option<LockHolder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
-        self.with_facts(system, host_state, boot_state, busy, answers, |facts| {
+        let occasion = Occasion::Start(busy);
+        self.with_facts(system, host_state, boot_state, occasion, answers, |facts| {
             // The gate must also know of stale LVM mappings, but the search for them is slow. So it
             // is skipped if a preview shows that the gate refuses anyway.
             let preview = start::decide(facts);
@@ -95,7 +105,7 @@ impl<'a> WantedStart<'a> {
         system: &dyn System,
         host_state: &HostState,
         boot_state: &BootState,
-        busy: Option<LockHolder>,
+        occasion: Occasion,
         answers: &PeerAnswers,
         ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
@@ -158,20 +168,15 @@ impl<'a> WantedStart<'a> {
             );
             doubts.extend(why.map(DiskDoubt::DiskOfOther));
         }
-        // A failover does this in its own checks: the gate also judges it for each inventory.
-        if is_down_here && !self.cause.is_failover() && self.cause != StartCause::ColdRollback {
-            let resources = own_resources_of(&self.planned.disks);
-            let standbys = before_joining::connected_hosts(drbd, &resources);
-            let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
-            doubts.extend(peer.map(DiskDoubt::FenceMayStand));
-        }
-        if is_down_here && (self.cause.is_automatic() || self.cause == StartCause::Operator) {
-            for name in own_resources_of(&self.planned.disks) {
-                forks::note(system, host_state, domu, name);
+        let mut busy = None;
+        if let Occasion::Start(holder) = occasion {
+            busy = holder;
+            if is_down_here {
+                doubts.extend(self.end_fence_and_note_forks(system, host_state));
             }
+            // Of the doubts, this saves only those about old data.
+            disk_doubts::save_old_data_notes(system, domu, &doubts);
         }
-        // Of the doubts, this saves only those about old data.
-        disk_doubts::save_old_data_notes(system, domu, &doubts);
 
         ask_gate(&StartFacts {
             cause: self.cause,
@@ -198,6 +203,27 @@ impl<'a> WantedStart<'a> {
             read_errors: &host_state.drbd.read_errors,
             answers,
         })
+    }
+
+    /// Returns the doubt if the fence of this host may still stand.
+    fn end_fence_and_note_forks(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+    ) -> Option<DiskDoubt> {
+        // A failover does this in its own checks: the gate also judges it for each inventory.
+        if self.cause.is_failover() || self.cause == StartCause::ColdRollback {
+            return None;
+        }
+        let resources = own_resources_of(&self.planned.disks);
+        let standbys = before_joining::connected_hosts(&host_state.drbd, &resources);
+        let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
+        if self.cause.is_automatic() || self.cause == StartCause::Operator {
+            for name in resources {
+                forks::note(system, host_state, &self.planned.domu, name);
+            }
+        }
+        peer.map(DiskDoubt::FenceMayStand)
     }
 
     /// The doubt if the lists of other hosts say that the domU has used a volume on a shared
@@ -280,8 +306,48 @@ impl<'a> WantedStart<'a> {
         // count as busy.
         let busy =
             domu_lock_holder(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
-        self.with_facts(system, host_state, boot_state, busy, answers, start::decide)
+        let occasion = Occasion::Start(busy);
+        self.with_facts(
+            system,
+            host_state,
+            boot_state,
+            occasion,
+            answers,
+            start::decide,
+        )
     }
+}
+
+/// Why `xen-migrate start` would be refused or fail on this host. `None` also if the domU is not
+/// down, or has no config to ask about.
+pub(crate) fn foreseen_refusal(
+    system: &dyn System,
+    host_state: &HostState,
+    here: &DomuSnapshot,
+) -> Option<Note> {
+    let config = here.config.found()?;
+    if config.read_error.is_some() || config.has_foreign_disk || !here.may_be_down() {
+        return None;
+    }
+    let correct = Advice::Do(msg!("Correct it on {}.", here.host));
+    let planned = match autostart_files::plan_start_of_found(system, host_state, config) {
+        Ok(planned) => planned,
+        Err(why) => return Some(Note::new(why.into(), [correct])),
+    };
+    let wanted = WantedStart {
+        planned: &planned,
+        cause: StartCause::Operator,
+        trust_quorum: false,
+    };
+    let refusal = wanted.with_facts(
+        system,
+        host_state,
+        &autostart_files::try_boot_state(system).unwrap_or_default(),
+        Occasion::Forecast,
+        &PeerAnswers::default(),
+        forecast::refusal,
+    );
+    refusal.or_else(|| host_state.boot_obstacle(system, &here.domu, config))
 }
 
 /// Why this host takes no domUs: it shuts down or is in maintenance. For a maintenance, the note

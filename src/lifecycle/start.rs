@@ -10,7 +10,8 @@ use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::placement::HostRecords;
 use crate::core::start::StartCause;
-use crate::core::words::advice::Note;
+use crate::core::storage::why_unmanaged;
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
@@ -59,7 +60,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         }
     } else {
         if let Some(note) = domu.running_namesake_note() {
-            return Err(refusal_with(name, note));
+            return Err(single::not_started_for(name, Exit::Refused, note));
         }
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
@@ -93,11 +94,6 @@ fn rebooting_or_running_elsewhere<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName
     current.running_domain().map(|_| current.host)
 }
 
-fn refusal_with(name: &DomuName, note: Note) -> Failure {
-    let refusal = single::not_started(name, Exit::Refused, note.what);
-    note.advice.into_iter().fold(refusal, Failure::with_advice)
-}
-
 /// Takes a domU that has ended while it was away out of the state files. As long as the entry here
 /// says that another host has the domU, the gate would not let it start here.
 fn remove_entries_of_ended_visit(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
@@ -126,7 +122,7 @@ fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
         trust_quorum,
         &answered_hosts,
     )
-    .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
+    .map_err(|failure| with_next_step(context, name, failure))?;
     Ok(())
 }
 
@@ -148,17 +144,45 @@ pub(super) fn record_that_it_should_run(
     Ok(())
 }
 
-/// A better failure for a refused start, if another domain uses the domU's disk, as after a rename.
-/// The gate only sees that the resource is Primary, and advises to demote it. That would not work
-/// while the disk is in use. `None`: the start has failed for another reason.
-fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Option<Failure> {
-    if failure.exit != Exit::Refused {
-        return None;
+/// Completes the failure of a start with what `status` knows, so that it names the next step.
+fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Failure {
+    let Ok(status) = LocalStatus::inspect(context, std::slice::from_ref(name)) else {
+        return failure;
+    };
+    let domu = status.fleet.domu(name);
+    let (here, problems) = (domu.here(), domu.problems_in_order());
+    // The gate only sees that the resource is Primary, and advises to demote it in vain.
+    if failure.exit == Exit::Refused
+        && let Some(found) = problems
+            .iter()
+            .find(|it| matches!(it.problem, Problem::DiskUsedBy(..)))
+    {
+        return single::not_started_for(name, Exit::Refused, found.note(here.host));
     }
-    let status = LocalStatus::inspect(context, std::slice::from_ref(name)).ok()?;
-    let mut problems = status.fleet.domu(name).problems().into_iter();
-    let problem = problems.find(|found| matches!(found.problem, Problem::DiskUsedBy(..)))?;
-    Some(refusal_with(name, problem.note(&status.fleet.here.host)))
+    if !failure.diagnostic.note.advice.is_empty() {
+        return failure;
+    }
+    if let Some(why) = here
+        .start_refusal()
+        .filter(|_| failure.exit == Exit::Failed)
+    {
+        return failure.with_cause(why);
+    }
+    let disks = here.snapshot.map(|it| it.disks.iter().as_slice());
+    let is_unmanaged = disks.and_then(why_unmanaged).is_some();
+    let mut advice = Vec::new();
+    if failure.exit == Exit::Usage {
+        advice.push(Advice::Do(msg!("Correct it on {}.", here.host)));
+    } else if !here.domains.is_empty() {
+        advice.extend(problems.iter().flat_map(|it| it.note(here.host).advice));
+    } else if let Some(path) = here.config_path.filter(|_| is_unmanaged) {
+        let create = format!("{} create {path}", here.toolstack);
+        advice.push(Advice::If(msg!("no other host runs it"), create));
+    }
+    if advice.is_empty() {
+        advice.push(OwnCommand::StatusOfFleet.as_see());
+    }
+    advice.into_iter().fold(failure, Failure::with_advice)
 }
 
 /// Warns if the domU was started here although its home is another host. `domu` is from before

@@ -14,7 +14,7 @@ use crate::core::migration::describe_unfinished;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
-use crate::core::storage::DiskKind;
+use crate::core::storage::{DiskKind, why_unmanaged};
 use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -107,6 +107,13 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
                 runner.host
             ));
+        } else if remote_runner.is_none()
+            && why_unmanaged(locked.here.disks.iter().as_slice()).is_some()
+        {
+            context.out(msg!(
+                "It has no disk on DRBD, so run xl create on {} before that.",
+                runner.host
+            ));
         } else if domu.current_host().is_some() {
             // The gate would object to this command's own lock.
             drop(locked);
@@ -129,11 +136,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
 pub(super) fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note> {
     let system = context.system;
     let config = domu.here().snapshot?.config.found()?;
-    let boot_obstacle = config
-        .requirements
-        .as_ref()
-        .and_then(|it| it.obstacle.as_ref());
-    if let Some(why) = config.read_error.as_ref().or(boot_obstacle) {
+    if let Some(why) = &config.read_error {
         return Some(Message::plain(why).into());
     }
     let host_state = host_state(system, context.toolstack).ok()?;
@@ -151,6 +154,7 @@ pub(super) fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> O
         Decision::LeftAlone(why) if !why.is_healthy && !why.is_stopped_on_purpose => {
             Some(why.evidence)
         }
+        Decision::MayStart(_) => host_state.boot_obstacle(system, &domu.name, config),
         _ => None,
     }
 }
@@ -379,11 +383,7 @@ fn failure_while_still_running(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Me
         OwnCommand::Stop(name)
     );
     let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
-    let start = if runner.host == domu.here().host {
-        OwnCommand::Start(name).as_fix_if(msg!("it should run"))
-    } else {
-        Advice::start_if_up(runner.host, name)
-    };
+    let start = OwnCommand::Start(name).as_fix_if(msg!("it should run"));
     failed(text)
         .with_advice(destroy.as_seen_from(domu.here().host))
         .with_advice(start)

@@ -16,9 +16,10 @@ use crate::core::storage;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::status_file::Moment;
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, add_host};
 use crate::core::words::xen::Toolstack;
 use crate::fleet;
@@ -140,7 +141,7 @@ fn report_outcome(
                 StartOutcome::Decided(_) => Exit::Refused,
                 _ => Exit::Failed,
             };
-            return Err(not_started(domu, exit, other.evidence().to_message()));
+            return Err(not_started_for(domu, exit, other.evidence()));
         }
     };
     context.console.print_message(To::Out, &text);
@@ -149,6 +150,12 @@ fn report_outcome(
 
 pub(crate) fn not_started(domu: &DomuName, exit: Exit, why: Message) -> Failure {
     Failure::new(exit, msg!("{} was not started: {}", domu, why))
+}
+
+/// Like `not_started`, with advice.
+pub(crate) fn not_started_for(domu: &DomuName, exit: Exit, why: Note) -> Failure {
+    let failure = not_started(domu, exit, why.what);
+    why.advice.into_iter().fold(failure, Failure::with_advice)
 }
 
 /// Finds the domU's config on this host, and reads what a start needs from it.

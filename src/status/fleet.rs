@@ -218,7 +218,7 @@ pub(super) fn problems<'a>(
     let mut domu_problems = Vec::new();
     let mut reported_resources = HashSet::new();
     for domu in domus {
-        let problems = domu.problems();
+        let problems = domu.problems_in_order();
         if !problems.is_empty() {
             reported_resources.extend(domu.disks().map(DiskOnHost::name));
         }

@@ -44,7 +44,7 @@ pub(super) fn run(
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
     for domu in &known {
-        report.add_problems(&domu.problems(), reader);
+        report.add_problems(&domu.problems_in_order(), reader);
     }
     let with_lost_peers = shows_all_domus
         .then(|| lost_peers::ask(system, &status.fleet, &domus))

@@ -4,7 +4,7 @@
 //! advice is read: a command for any other host has to name that host.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{
@@ -37,6 +37,8 @@ pub(super) struct ProblemReport {
     cut_off_hosts: BTreeMap<usize, HostName>,
     /// The hosts that have not answered.
     missing_hosts: Vec<HostName>,
+    /// The domUs of which a problem has a command.
+    domus_with_command: BTreeSet<DomuName>,
     /// The hosts that were asked. `None` without `--fleet`.
     pub fleet: Option<ReportedFleet>,
     /// Each guest once, with its verdict.
@@ -72,9 +74,14 @@ impl ProblemReport {
             .push(Diagnostic::new(subject, Severity::Warning, note));
     }
 
-    /// Like `add`, for a problem whose cause other domUs may have too.
-    pub(super) fn add_with_cause(&mut self, domu: &DomuName, note: Note, cause: Cause) {
-        self.causes.insert(self.problems.len(), (cause, None));
+    /// Like `add`, for a risk whose cause other domUs may have too. It comes after the domU's
+    /// problems, so it gets no command if one of those has one.
+    pub(super) fn add_with_cause(&mut self, domu: &DomuName, mut note: Note, cause: Cause) {
+        if self.domus_with_command.contains(domu) && note.advice.iter().any(Advice::is_action) {
+            note.advice.clear();
+        } else {
+            self.causes.insert(self.problems.len(), (cause, None));
+        }
         self.add(domu, note);
     }
 
@@ -175,9 +182,12 @@ impl ProblemReport {
             {
                 continue;
             }
-            // The domU runs on another host than its home, and no migration took it there.
-            if found.problem == Problem::StartedElsewhere {
-                self.solved_by_rebalance.push(self.problems.len());
+            if found.has_command() {
+                self.domus_with_command.insert(found.domu.clone());
+                // The domU runs on another host than its home, and no migration took it there.
+                if found.problem == Problem::StartedElsewhere {
+                    self.solved_by_rebalance.push(self.problems.len());
+                }
             }
             self.causes
                 .extend(found.cause().map(|cause| (self.problems.len(), cause)));

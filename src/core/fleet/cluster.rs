@@ -230,11 +230,7 @@ impl Fleet {
             let what = msg!(
                 "Pacemaker is not running: its domUs do not fail over, and stall if their standby dies"
             );
-            let start = Advice::If(
-                msg!("it was not stopped on purpose"),
-                "systemctl start pacemaker".to_string(),
-            );
-            return Some(Note::new(what, [start.on(host)]));
+            return Some(Note::new(what, [Advice::start_pacemaker().on(host)]));
         };
         if status.has_quorum && status.watches_hosts && !status.is_watching(host) {
             let what = msg!("Pacemaker does not run the resource xen-drbd-hosts there");

@@ -2,13 +2,13 @@
 //! which condition.
 //!
 //! [`how_to_start`] makes the choice. The methods of the same name gather the facts for it from
-//! what a host has shown.
+//! what a host has shown. Whether the start would work is for the gate of that host to say.
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
 use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note, indented_lines};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
@@ -97,22 +97,10 @@ impl DomuOnHost<'_> {
                 OwnCommand::Start(name)
             ));
         }
-        // DRBD compares only attached disks, so a start needs the operator's word.
-        if let Some(host) = self.host_in_place_of_failed_disk() {
-            let failover = OwnCommand::failover(name);
-            return failover
-                .as_fix_if(msg!("the failed disk has no newer data"))
-                .on(host);
-        }
-        if self.exclusive_disks().any(DiskOnHost::has_failed) {
-            return Advice::Do(msg!(
-                "Repair the failed disk on {}, then run there: {}",
-                self.host,
-                OwnCommand::Start(name)
-            ));
-        }
-        if let Some(writer) = self.snapshot.and_then(|it| it.differing_writer.as_ref()) {
-            return how_to_start(DownDomu::on_this_host(name, WhyDown::MaybeOnPurpose)).on(writer);
+        if let Some(refusal) = self.start_refusal() {
+            let advice = Vec::from_iter(refusal.advice.into_iter().map(|it| it.on(self.host)));
+            let why = msg!("It cannot start on {}: {}", self.host, refusal.what);
+            return Advice::Do(msg!("{}{}", why, indented_lines(&advice)));
         }
         let why = match self.sent_to() {
             Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
@@ -130,26 +118,9 @@ impl DomuOnHost<'_> {
         })
     }
 
-    /// If a failed disk keeps the domU from starting here: a host on which all its disks may be the
-    /// newest.
-    fn host_in_place_of_failed_disk(&self) -> Option<&HostName> {
-        let Some(failed) = self.exclusive_disks().find(|disk| disk.has_failed()) else {
-            return self.may_failed_peer_disk_be_newer().then_some(self.host);
-        };
-        let has_whole_disk = |link: &DrbdLink<'_>| {
-            let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
-            link.is_connected() && volumes.all(|volume| volume.disk.may_be_newest())
-        };
-        let mut hosts = failed.links.iter().filter_map(DrbdLink::host);
-        hosts.find(|host| {
-            let mut disks = self.exclusive_disks();
-            disks.all(|disk| disk.link_to(host).is_some_and(has_whole_disk))
-        })
-    }
-
-    fn may_failed_peer_disk_be_newer(&self) -> bool {
-        let uncompared = self.snapshot.map(|it| &it.uncompared_disks);
-        uncompared.is_some_and(|names| !names.is_empty())
+    /// Why the domU would not start on this host, as that has foreseen it.
+    pub(crate) fn start_refusal(&self) -> Option<Note> {
+        Some(self.snapshot?.start_refusal.as_ref()?.to_note())
     }
 
     /// Completes the advice for a command that brings the domU to this host: it is to be typed

@@ -28,6 +28,7 @@
 //! | whether it is down | [`Verdict`] | `verdict.rs` |
 //! | which disks a missing host was using | [`Fleet::unclaimed_disk_problems`] | `last_use.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
+//! | which problem gets the command | [`Domu::problems_in_order`] | `order.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
 //! | whom to ask for a domU that has left | [`Trail`] | `trail.rs` |
@@ -62,6 +63,7 @@ mod lost_entries;
 mod mismatches;
 mod namesakes;
 mod on_host;
+mod order;
 mod orphans;
 mod power_off;
 mod problem;

@@ -37,7 +37,7 @@ impl Fleet {
         names.extend(arriving.map(ToString::to_string));
         if !names.is_empty() {
             let text = msg!("{} still has: {}", host, join(unique(names), ", "));
-            return refusal(text, self.how_to_empty(host));
+            return refusal(text, Fleet::how_to_empty(host));
         }
 
         if self.needs_vote_of(host) {
@@ -68,25 +68,8 @@ impl Fleet {
         Ok(())
     }
 
-    fn how_to_empty(&self, host: &HostName) -> Advice {
-        let mut inventories = self.inventories().into_iter();
-        if inventories.any(|it| it.host.same_host(host) && !it.split_disk_problems().is_empty()) {
-            return OwnCommand::StatusOfFleet.as_see();
-        }
-        for domu in self.domus() {
-            let is_there = domu.on(host).is_some_and(|on| !on.domains.is_empty());
-            if is_there && !domu.seems_ready_to_migrate() {
-                return OwnCommand::StatusOfFleet.as_see();
-            }
-        }
-        let mut migrate = self.once_all_answer(OwnCommand::MigrateAll.as_fix());
-        for other in self.inventories() {
-            if other.maintenance.is_some() && has_host(&other.peers, host) {
-                migrate = migrate.when(msg!("{} is out of maintenance", other.host));
-            } else if other.may_go_down && has_host(&other.peers, host) {
-                migrate = migrate.when(msg!("{} has rebooted", other.host));
-            }
-        }
+    fn how_to_empty(host: &HostName) -> Advice {
+        let migrate = OwnCommand::MigrateAll.as_fix_if(msg!("{} is to be emptied", host));
         migrate.on(host)
     }
 
@@ -113,7 +96,7 @@ impl Fleet {
         let mut probes = self.probe_results_for(host);
         let (text, advice) = if self.has_answered(host) {
             let text = msg!("{} answers, so it is not switched off.", host);
-            (text, self.how_to_empty(host))
+            (text, Fleet::how_to_empty(host))
         } else if let Some(probe) = probes.find(|probe| probe.reachability == answers) {
             let text = msg!(
                 "{} answers {}, so it is not switched off.",

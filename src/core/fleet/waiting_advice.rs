@@ -1,10 +1,8 @@
-//! Which `Fix` has to wait, because its command is refused until other work on the domU has ended.
-//! That work is a problem of its own, with its own advice. An `If` never waits: its refusal names
-//! the next step.
+//! Which `Fix` has to wait for a disk job or a missing host. Those are problems of hosts, with their
+//! own advice. Among the problems of one domU, `order.rs` chooses.
 
 use super::problem::Problem;
 use super::{Domu, DomuOnHost, Location};
-use crate::core::stored::status_file::StateEntry;
 
 impl Domu<'_> {
     pub(super) fn must_advice_wait(&self, on: &DomuOnHost<'_>, problem: &Problem) -> bool {
@@ -15,23 +13,12 @@ impl Domu<'_> {
                     Location::Unknown(_) | Location::ByStateFile(_)
                 );
                 // A host without its disks takes no mark.
-                let is_moving = on.disks.is_empty() && self.has_unfinished_work();
-                is_moving
-                    || self.is_migration_unfinished()
-                    || (is_unseen && !self.may_only_be_on_dead_hosts())
-            }
-            Problem::MissedStart { is_running, .. } => {
-                *is_running && self.is_migration_unfinished()
+                let is_moving = on.disks.is_empty() && self.has_unfinished_disk_job();
+                is_moving || (is_unseen && !self.may_only_be_on_dead_hosts())
             }
             Problem::StandAlone => self.is_disconnected_by_move(on),
             _ => false,
         }
-    }
-
-    /// Whether nothing is wrong with it but, at most, its place.
-    pub(super) fn seems_ready_to_migrate(&self) -> bool {
-        let mut problems = self.problems().into_iter();
-        problems.all(|it| it.problem == Problem::StartedElsewhere) && !self.has_unfinished_work()
     }
 
     fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {
@@ -43,15 +30,9 @@ impl Domu<'_> {
         disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
     }
 
-    /// `stop` and `start` wait for its cleanup too.
-    fn is_migration_unfinished(&self) -> bool {
-        self.is_in_migration() || self.state_entries().any(StateEntry::is_unfinished)
-    }
-
-    fn has_unfinished_work(&self) -> bool {
+    fn has_unfinished_disk_job(&self) -> bool {
         let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
         let mut disks = self.disks();
-        self.state_entries().any(StateEntry::is_unfinished)
-            || disks.any(|disk| hosts.iter().any(|it| it.has_unfinished_job(disk.name())))
+        disks.any(|disk| hosts.iter().any(|it| it.has_unfinished_job(disk.name())))
     }
 }

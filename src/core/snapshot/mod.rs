@@ -55,6 +55,7 @@ use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::wire::WireAbilities;
 use crate::core::words::check::Check;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -210,12 +211,10 @@ pub struct DomuSnapshot {
     /// Data that `notes` records as abandoned, and that a disk here holds again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<AbandonedData>,
-    /// For a domU that is down: the resources on which a peer's failed disk may have newer data.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub uncompared_disks: Vec<ResourceName>,
-    /// For a domU that is down: the host where it last ran, if a disk here may differ from that one's.
+    /// For a domU that may be down: why `start` would be refused or fail here. Releases before
+    /// 0.8.0 do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub differing_writer: Option<HostName>,
+    pub start_refusal: Option<StoredNote>,
     /// The domU has run here, at its home, since the host booted, and has ended without a
     /// migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -220,12 +220,18 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
-        DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
-            failover.as_fix_if(msg!("the disk here is sound"))
+        DiskDoubt::Unverified(_, writer) => {
+            let start = OwnCommand::Start(facts.domu).as_fix_if(msg!("{} should run", facts.domu));
+            let here = failover.as_fix_if(msg!("the disk here is sound"));
+            return Some(Note::new(doubt.describe(), [start.on(writer), here]));
         }
-        DiskDoubt::FenceMayStand(peer) | DiskDoubt::UnlistedDisk(peer, _) => {
-            OwnCommand::Ping(peer.as_str()).as_see()
+        DiskDoubt::UnknownWriter(..) => failover.as_fix_if(msg!("the disk here is sound")),
+        DiskDoubt::FenceMayStand(peer) => {
+            let ping = OwnCommand::Ping(peer.as_str()).as_see();
+            let advice = [Advice::start_pacemaker(), ping];
+            return Some(Note::new(doubt.describe(), advice));
         }
+        DiskDoubt::UnlistedDisk(peer, _) => OwnCommand::Ping(peer.as_str()).as_see(),
         DiskDoubt::MaybeOldCopy(why) => {
             return Some(Note::new(doubt.describe(), why.advice.clone()));
         }

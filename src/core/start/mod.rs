@@ -11,6 +11,7 @@ pub mod claim;
 mod decision;
 mod doubts;
 mod elsewhere;
+pub(crate) mod forecast;
 mod gate;
 pub mod hotplug;
 mod idle_peer;

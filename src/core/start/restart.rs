@@ -2,9 +2,9 @@
 
 use crate::core::fleet::{Domu, Fleet, Rehearsal};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::StartCause;
+use crate::core::start::{StartCause, forecast};
 use crate::core::storage::{DiskSnapshot, Promoter, all_resources_of};
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::msg;
 
@@ -47,15 +47,7 @@ pub(crate) fn config_obstacle(fleet: &Fleet, here: &DomuSnapshot) -> Option<Note
     let capacity = fleet.here.capacity.as_ref()?;
     let needed = capacity.configs.get(&here.domu)?.memory?;
     let free = capacity.free_memory? + here.memory_needed();
-    let what = msg!(
-        "{} has {} MiB free, {} needs {} MiB",
-        here.host,
-        free,
-        here.domu,
-        needed
-    );
-    let advice = Advice::Do(msg!("Free memory on {}.", here.host));
-    (needed > free).then(|| Note::new(what, [advice]))
+    forecast::lack_of_memory(&here.host, free, &here.domu, needed)
 }
 
 /// The note if the domU is away, and the config here says something else than the one at its home.

@@ -64,9 +64,9 @@ impl Advice {
         failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
     }
 
-    /// For a stopped domU whose start needs a host that has not answered.
-    pub(crate) fn start_if_up(host: &HostName, domu: &DomuName) -> Advice {
-        OwnCommand::Start(domu).as_fix_if(msg!("{} is up and {} should run", host, domu))
+    pub(crate) fn start_pacemaker() -> Advice {
+        let command = "systemctl start pacemaker".to_string();
+        Advice::If(msg!("it was not stopped on purpose"), command)
     }
 
     /// In place of a failover that would find no usable disk.
@@ -171,6 +171,15 @@ impl Advice {
             | Advice::Then(command) => Some(command),
             Advice::On(_, advice) => advice.command(),
             Advice::Do(_) => None,
+        }
+    }
+
+    /// Whether this is a command that changes something.
+    pub(crate) fn is_action(&self) -> bool {
+        match self {
+            Advice::Fix(_) | Advice::If(..) | Advice::Then(_) => true,
+            Advice::On(_, advice) => advice.is_action(),
+            Advice::See(_) | Advice::Do(_) => false,
         }
     }
 

@@ -11,9 +11,12 @@ use crate::core::host_facts::needs::Needs;
 use crate::core::inventory::Inventory;
 use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
+use crate::core::start::forecast;
 use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
+use crate::core::words::xen::{DEFAULT_BRIDGE, Domain};
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -66,6 +69,37 @@ impl HostState {
             interfaces: self.interfaces.clone(),
             configs,
         }
+    }
+
+    /// Why the domU would not come up from this config now, whatever the gate says.
+    pub(crate) fn boot_obstacle(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        config: &ConfigSnapshot,
+    ) -> Option<Note> {
+        let (host, free) = (&self.host, self.memory_available(system));
+        let needs = self.start_needs(system, domu, config, &OnceCell::new());
+        if let Some(why) = needs.obstacle {
+            return Some(Note::new(
+                why,
+                [Advice::Do(msg!("Correct it on {}.", host))],
+            ));
+        }
+        // A card without `bridge=` is listed with the default bridge, and may be on another.
+        let is_missing = |it: &&String| *it != DEFAULT_BRIDGE && !self.interfaces.contains(it);
+        if let Some(bridge) = needs.bridges.iter().find(is_missing) {
+            let create = Advice::Do(msg!("Create {} on {}.", bridge, host));
+            return Some(Note::new(
+                msg!("{} has no bridge {}", host, bridge),
+                [create],
+            ));
+        }
+        // A start waits for that memory.
+        if self.domains.iter().any(Domain::is_being_freed) {
+            return None;
+        }
+        forecast::lack_of_memory(host, free.ok()?, domu, needs.memory?)
     }
 
     /// What a start from the config at `path` would need, once this host has its disks on DRBD.

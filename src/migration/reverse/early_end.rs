@@ -5,7 +5,7 @@ use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
-use crate::core::placement::HostRecords;
+use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::{Advice, Note};
@@ -90,6 +90,11 @@ pub(super) fn exit_if_already_here(
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
     if let Some(note) = running_twice_warning(here) {
+        session::print_note(context, domu, &note);
+    } else if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
+        // No migration has brought it here, so only its home can fetch it.
+        let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu));
+        let note = Note::new(msg!("its home is {}", home), [reverse.on(&home)]);
         session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))

@@ -51,7 +51,7 @@ fn table_line_json<'a>(domu: &'a Domu<'a>) -> TableLineJson<'a> {
 /// The domU's problems with their advice, worded for a reader on this host.
 fn problem_notes(domu: &Domu<'_>) -> Vec<Note> {
     let reader = domu.here().host;
-    domu.problems()
+    domu.problems_in_order()
         .iter()
         .map(|found| found.note(reader))
         .collect()

@@ -62,7 +62,7 @@ impl<'a> Domu<'a> {
             if found.is_empty() {
                 found.extend(self.unexplained_stop());
             }
-            self.replace_stopped_if_on_old_data(&mut found);
+            self.replace_refused_starts(&mut found);
             found.extend(self.rehomed_while_away());
             found.extend(self.stop_mark_problems());
             found.extend(self.mismatch_problems());

@@ -169,14 +169,18 @@ impl<'a> Domu<'a> {
         is_on_drbd.then(|| self.problem_on(home, Problem::Stopped))
     }
 
-    /// Replaces `Stopped` by `StoppedOnOldData` if a disk holds old data. The start that `Stopped`
-    /// advises would be refused.
-    pub(super) fn replace_stopped_if_on_old_data(&self, found: &mut [DomuProblem]) {
+    /// Replaces each problem that advises a start which would be refused. The gate of one host
+    /// lacks the notes that another has of old data.
+    pub(super) fn replace_refused_starts(&self, found: &mut [DomuProblem]) {
         for each in found {
-            if each.problem == Problem::Stopped
-                && let Some(old) = self.old_data()
-            {
+            if !matches!(each.problem, Problem::Stopped | Problem::StoppedAway(_)) {
+                continue;
+            }
+            if let Some(old) = self.old_data() {
                 each.problem = Problem::StoppedOnOldData(old.clone());
+            } else if let Some(why) = self.on(&each.host).and_then(DomuOnHost::start_refusal) {
+                let what = msg!("stopped, and cannot start: {}", why.what);
+                each.problem = Problem::DiskMissing(Note::new(what, why.advice));
             }
         }
     }

@@ -1,11 +1,21 @@
 //! Shortcuts to [`DomuOnHost`], for callers that have only a snapshot.
 
 use super::DomuOnHost;
+use crate::core::drbd::links::DrbdLink;
 use crate::core::snapshot::DomuSnapshot;
 
 impl DomuSnapshot {
     pub(crate) fn is_in_migration(&self) -> bool {
         DomuOnHost::of(self).is_in_migration()
+    }
+
+    /// Whether nothing here shows that the domU runs, reboots, migrates or is being started.
+    pub(crate) fn may_be_down(&self) -> bool {
+        let is_at_rest =
+            !self.is_rebooting && !self.has_migration_in_flight() && self.lock_holder().is_none();
+        let on = DomuOnHost::of(self);
+        let is_used_elsewhere = on.exclusive_disk_links().any(DrbdLink::is_primary);
+        is_at_rest && on.domains.is_empty() && !on.disks.is_empty() && !is_used_elsewhere
     }
 
     pub(crate) fn is_stopped_everywhere(&self) -> bool {

@@ -159,5 +159,6 @@ fn is_reported_otherwise(on: &DomuOnHost<'_>) -> bool {
     let config = on.snapshot.and_then(|snapshot| snapshot.config.found());
     !on.read_errors.is_empty()
         || on.missing_disk.is_some()
+        || on.start_refusal().is_some()
         || config.is_some_and(|config| config.read_error.is_some())
 }

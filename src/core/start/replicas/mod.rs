@@ -11,6 +11,7 @@
 
 mod cut_off;
 mod data;
+mod next_step;
 mod peers;
 
 pub(super) use data::{check_usable, objection_to_data};
@@ -57,7 +58,8 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
         None => proof_by_peers(facts, replica, configured)
             .or_else(|objection| cut_off::proof(facts, replica, configured, objection))?,
     };
-    data::check_current(facts, replica, configured, proof)?;
+    data::check_current(facts, replica, configured, proof)
+        .map_err(|objection| next_step::add_to(objection, facts, replica, configured))?;
     Ok(proof)
 }
 

@@ -23,12 +23,12 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{Crash, DomuSnapshot};
 use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
 use crate::drbd;
-use crate::host::disk_doubts::differing_writer;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, generations};
-use crate::host::outlived_disks::uncompared_disks;
+use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
 use crate::system::{Call, System};
 use crate::xen;
@@ -109,6 +109,8 @@ impl HostState {
 
         self.add_host_facts(system, &mut snapshot);
         snapshot.crash = self.crash_after_last_arrival(system, domu);
+        let refusal = foreseen_refusal(system, self, &snapshot);
+        snapshot.start_refusal = refusal.as_ref().map(StoredNote::of);
         Ok(snapshot)
     }
 
@@ -206,10 +208,6 @@ impl HostState {
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
             snapshot.old_data =
                 generations::old_data_of_domu(system, &self.drbd.metadata, snapshot);
-        }
-        if snapshot.seems_stopped_everywhere() {
-            snapshot.uncompared_disks = uncompared_disks(system, &self.drbd, snapshot);
-            snapshot.differing_writer = differing_writer(system, snapshot);
         }
         // A guest that reboots has no running domain for a moment, and must not count as stopped.
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl

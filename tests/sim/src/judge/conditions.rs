@@ -60,7 +60,6 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST is reachable again", are_reachable),
     ("HOST is up", are_reachable),
     ("HOST is up again", are_reachable),
-    ("HOST is up and NAME should run", are_reachable),
     ("all its hosts are up", is_fleet_whole),
     ("you have found the cause", are_all_outlets_on),
     // Where a guest is.
@@ -113,6 +112,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("NAME should run at home", gladly),
     ("it should go home", gladly),
     ("HOST stays up", gladly),
+    ("HOST is to be emptied", gladly),
     ("this host stays up", gladly),
     ("it was not paused on purpose", gladly),
     ("it was not stopped on purpose", gladly),
@@ -199,6 +199,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ),
     ("no other host has changed the volume", only_a_person),
     ("no other host lists it", only_a_person),
+    ("no other host runs it", only_a_person),
     ("a disk or the table names another host", only_a_person),
     ("it was removed on purpose", only_a_person),
     ("it was copied from HOST", only_a_person),

@@ -1,0 +1,66 @@
+//! What an operator can do if the gate objects to the data on this host.
+
+use super::check_usable;
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::start::{StartCause, StartFacts};
+use crate::core::storage::own_resources_of;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
+use crate::msg;
+
+/// Completes the advice of an objection to the data of `replica`.
+pub(super) fn add_to(
+    mut objection: Note,
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Note {
+    let (domu, advice) = (facts.domu, &mut objection.advice);
+    if facts.cause != StartCause::Operator {
+        return objection;
+    }
+    if !replica.may_be_newest() {
+        let has_failed =
+            replica.volumes.iter().any(|it| it.disk.is_lost()) && !configured.has_diskless_volume();
+        // DRBD compares only attached disks, so a start without one needs the operator's word.
+        let start = if has_failed {
+            OwnCommand::failover(domu).as_fix_if(msg!("the failed disk has no newer data"))
+        } else {
+            OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu))
+        };
+        if let Some(host) = host_with_whole_disks(facts) {
+            advice.insert(0, start.on(&host));
+        }
+    } else if let Some((peer, _)) = replica.uncompared_peer_volume() {
+        // A failover here would be refused for that other disk.
+        if own_replicas(facts).any(|it| check_usable(it).is_err()) {
+            advice.clear();
+        }
+        if let Some(host) = DrbdLink::of(peer, Some(configured)).host() {
+            advice.push(Advice::replace_disk(&replica.resource).on(host));
+        }
+    }
+    objection
+}
+
+fn own_replicas<'a>(facts: &StartFacts<'a>) -> impl Iterator<Item = &'a Replica> {
+    let names = own_resources_of(facts.disks).into_iter();
+    names.filter_map(|name| facts.replica(name))
+}
+
+/// A connected host on which all disks of the domU may be the newest.
+fn host_with_whole_disks(facts: &StartFacts<'_>) -> Option<HostName> {
+    let is_whole = |link: &DrbdLink<'_>| {
+        let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
+        link.is_connected() && volumes.all(|volume| volume.disk.may_be_newest())
+    };
+    let hosts_of = |replica: &Replica| {
+        let mut whole = links(replica, facts.resource_config(&replica.resource));
+        whole.retain(is_whole);
+        Vec::from_iter(whole.iter().filter_map(DrbdLink::host).cloned())
+    };
+    let mut hosts = hosts_of(own_replicas(facts).next()?).into_iter();
+    hosts.find(|host| own_replicas(facts).all(|replica| hosts_of(replica).contains(host)))
+}
