@@ -65,9 +65,13 @@ domu_named_in() { # text
 type_advice() { # host command depth
 	local command=${2//\'...\'/seen}
 	case $command in
+	*--reason* | *--power-off* | *--not-dead*) ;;
+	*' failover '*) command+=' --reason seen' ;;
+	esac
+	case $command in
 	*' status'*) return ;;
 	*--yes*) ;;
-	*' failover ALL'* | *' rebalance') command+=' --yes' ;;
+	*' failover ALL'* | *' failover dom0-'* | *' --keep '* | *' rebalance') command+=' --yes' ;;
 	esac
 	if [[ $command == xen-* ]]; then
 		[[ $typed != *"[$1 $command]"* ]] || return 0
@@ -79,7 +83,7 @@ type_advice() { # host command depth
 	esac
 	drbd_settles
 	each is_unharmed
-	if [[ $rc = 0 && $command =~ ^xen-migrate\ (failover|recover)\ (web|mail) ]]; then replicas_agree "${disks_of[${BASH_REMATCH[2]}]}"; fi
+	if [[ $rc = 0 && $command != *--keep* && $command =~ ^xen-migrate\ (failover|recover)\ (web|mail) ]]; then replicas_agree "${disks_of[${BASH_REMATCH[2]}]}"; fi
 	if [ "$3" -gt 0 ]; then follow "$1" "$out" $(($3 - 1)); fi
 }
 
@@ -115,7 +119,9 @@ is_true() { # condition host-of-the-command domU
 	running=$(hosts_running "$domu")
 	pattern=$(sed -E 's/dom0-[abc](, dom0-[abc])*/HOST/g; s/\b(web|mail|r[01])\b/it/g' <<<"$1")
 	case $pattern in
-	'HOST is dead'* | 'HOST are all dead' | 'HOST is switched off')
+	*', and that is resolved') false ;;
+	'only HOST is dead') ! alive "$host" && [ "$(living | wc -w)" = 2 ] ;;
+	'HOST is dead'* | 'HOST are all dead'* | 'HOST is switched off')
 		for host in $named; do ! alive "$host" || return 1; done
 		;;
 	'its host is dead') [ -z "$running" ] && ! alive "$(last_writer)" ;;

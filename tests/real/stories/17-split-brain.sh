@@ -22,9 +22,9 @@ gives 3 "no changes made" r0
 on a 'xen-migrate reverse web'
 gives 0 "web is already running on dom0-a."
 on a 'xen-migrate recover'
-gives 1 "(on dom0-b): drbdadm disconnect r0" "Then (on dom0-b): drbdadm connect --discard-my-data r0" "Fix: drbdadm connect r0"
+gives 1 "If dom0-a has the data to keep: xen-migrate recover web --keep dom0-a"
 expect_one_copy a
-say "the other history is thrown away, as the operator decides, with these commands"
+say "the other history is thrown away, by hand, because root cannot log in here; story 84 has --keep"
 on b 'drbdadm disconnect r0; drbdadm secondary r0; drbdadm connect --discard-my-data r0'
 gives 0
 on a 'drbdadm connect r0'

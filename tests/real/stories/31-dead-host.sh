@@ -6,7 +6,7 @@ listed a
 loses_power a
 until_on b '! drbdadm cstate r0 | grep -q "^Connected"' || fail "DRBD on dom0-b does not notice"
 in_time b 'xen-migrate status --fleet'
-gives 4 "If dom0-a is dead: xen-migrate failover ALL --host dom0-a"
+gives 4 "If dom0-a is dead: xen-migrate failover dom0-a"
 on b "xen-migrate failover ALL --host dom0-a --reason 'power supply burnt' --yes"
 gives 0 "web is now running on dom0-b" "mail is now running on dom0-b" "2 of 2 domUs of dom0-a were started"
 # Each has a second life here.

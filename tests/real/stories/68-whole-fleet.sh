@@ -31,8 +31,8 @@ for host in b c; do
 	until_on $host '! grep -q cs:Connected /proc/drbd' || fail "dom0-$host does not notice the death"
 done
 on c 'xen-migrate status --fleet --problems'
-gives 4 'failover ALL --host dom0-a --fleet'
-on c "xen-migrate failover ALL --host dom0-a --fleet --reason 'no light' --yes"
+gives 4 'failover dom0-a'
+on c "xen-migrate failover dom0-a --reason 'no light' --yes"
 gives 0 '2 of 2 domUs of dom0-a were started.'
 runs_only_on b
 writes_are_on b
