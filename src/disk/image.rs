@@ -3,7 +3,7 @@
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
-use crate::core::disk::volume::{LvmVolume, VolumeName};
+use crate::core::disk::volume::{DRBD_MAGICS, LvmVolume, VolumeName};
 use crate::core::words::message::Message;
 use crate::core::words::size::Size;
 use crate::host::observe::block_layers::written_sectors;
@@ -34,9 +34,6 @@ const OTHER_FORMATS: [(&[u8], &str); 16] = [
 
 /// A tar archive, as OVA and XVA are too, has this word at this offset.
 const TAR: (&[u8], usize) = (b"ustar", 257);
-
-/// The magic numbers of DRBD's metadata: of 8.4, of 8.4 while it is attached, and of 9.
-const DRBD_MAGICS: [u32; 3] = [0x8374_026b, 0x8374_026c, 0x8374_026d];
 
 /// The error says why it cannot be copied as it is.
 pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Message> {

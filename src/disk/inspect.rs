@@ -5,6 +5,7 @@ use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::config::migrate_tab;
 use crate::core::disk::edit::FileText;
+use crate::core::disk::grow::space_before_metadata;
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::disk::volume::VolumeName;
@@ -19,7 +20,7 @@ use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
 use crate::host::act::services::{exists, read};
 use crate::host::context::Context;
-use crate::host::observe::block_layers::sector_size;
+use crate::host::observe::block_layers::{sector_size, sectors_of};
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
@@ -36,6 +37,7 @@ use crate::peer::ssh;
 use crate::standby::own_list;
 use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 pub(super) fn inspect(
@@ -46,9 +48,7 @@ pub(super) fn inspect(
     let system = context.system;
     let us = hostname::host(system)?;
     // This comes first, because it also loads the module.
-    let shown = query(system, "drbdsetup", &["show"])?;
-    let in_kernel = UsedByDrbd::parse(&shown)
-        .ok_or_else(|| msg!("the output of drbdsetup show is not understood"))?;
+    let in_kernel = read_kernel(system)?;
     let (drbd, conf) = read_drbd(system, &us)?;
     let jobs: Vec<DiskJob> = disk_jobs::read_all(system);
     // After a boot in a growing, only the host that wrote last may start the guest.
@@ -61,6 +61,8 @@ pub(super) fn inspect(
     let below_drbd = Vec::from_iter(volumes.map(|volume| volume.disk.as_str()));
     let with_sectors = |disk: &&str| Some((disk.to_string(), sector_size(system, disk)?));
     let names = drbd.conf.resources.iter().map(|it| it.resource.clone());
+    let with_space = |job: &DiskJob| Some((job.id, added_space(system, job, &us, &in_kernel)?));
+    let added_spaces = jobs.iter().filter_map(with_space).collect();
     let mut host = HostDisks {
         groups: lvm::groups(system, &below_drbd)?,
         sector_sizes: below_drbd.iter().filter_map(with_sectors).collect(),
@@ -68,6 +70,7 @@ pub(super) fn inspect(
             .filter(|name| growing_disks::owed_verify(system, name).is_some())
             .collect(),
         last_fills: BTreeMap::new(),
+        added_spaces: Some(added_spaces),
         connections: BTreeMap::new(),
         can_rehearse: true,
         takes_lists: false,
@@ -130,6 +133,27 @@ pub(super) fn inspect(
         .chain(of_jobs);
     host.busy_domus = busy_domus(system, &host.host, domus)?;
     Ok(host)
+}
+
+pub(super) fn read_kernel(system: &dyn System) -> Result<UsedByDrbd, Message> {
+    UsedByDrbd::parse(&query(system, "drbdsetup", &["show"])?)
+        .ok_or_else(|| msg!("the output of drbdsetup show is not understood"))
+}
+
+/// The bytes of the job's volume that neither a guest nor DRBD can use. Without a limit to its size,
+/// the device may take them at any connect.
+pub(super) fn added_space(
+    system: &dyn System,
+    job: &DiskJob,
+    us: &HostName,
+    in_kernel: &UsedByDrbd,
+) -> Option<Range<u64>> {
+    let limit = in_kernel.size_limit(&job.resource)?;
+    let volume = job.site(us)?.volumes.first()?;
+    let device = device_size(system, &volume.minor.to_string()).filter(|it| *it == limit)?;
+    let offset = (sectors_of(system, &volume.disk)? / 8).checked_sub(1)? * 4096;
+    let block = system.read_part(Path::new(&volume.disk), offset, 512);
+    space_before_metadata(device, offset, &block.ok()?)
 }
 
 pub(super) fn read_drbd(

@@ -162,7 +162,12 @@ fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, surve
             context.out(msg!("  {}", others));
         }
     }
-    if size_of_first_volume(job, survey) < Some(size) {
+    let is_needed = size_of_first_volume(job, survey) < Some(size);
+    if is_needed && survey.can_zero_added_space(job) {
+        context.out(msg!(
+            "  The added space is zeroed first, so the standby can take over meanwhile."
+        ));
+    } else if is_needed {
         context.out(msg!(
             "  Until the resync has ended, {} has only one good copy, and the standby cannot take over.",
             resource

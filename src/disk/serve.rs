@@ -278,7 +278,7 @@ fn probe(system: &dyn System, own: IpAddr, others: &[SocketAddr]) -> Result<(), 
         let route = ["-b", &own, "-p", &port, "--", &address, "true"];
         if is_silence(&system.run(&Call::new("ssh", options.into_iter().chain(route)))?) {
             return Err(msg!(
-                "it cannot reach {} from {}; see to the firewall, or use --address",
+                "it cannot reach {} from {}. Check the link and the firewall, or use --address.",
                 other,
                 own
             ));

@@ -2,7 +2,8 @@
 //! step that could lose data looks again.
 
 use super::inspect::{
-    busy_domus, device_size, is_locked, metadata_format, read_drbd, was_never_written,
+    added_space, busy_domus, device_size, is_locked, metadata_format, read_drbd, read_kernel,
+    was_never_written,
 };
 use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::disk::edit::{FileChange, FileText};
@@ -46,7 +47,15 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             offset,
             length,
         } => {
-            here.fill(volume, image.as_deref(), *offset, *length)?;
+            match job.work {
+                DiskWork::Grow(_) => here.zero_added_space(volume, *offset, *length)?,
+                _ => here.fill(
+                    &volume.temporary(job.id),
+                    image.as_deref(),
+                    *offset,
+                    *length,
+                )?,
+            }
             fill::note_done(system, job, step)
         }
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
@@ -104,7 +113,9 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             verify::watch(system, job, true)?;
             here.run("drbdadm", &["check-resize", job.resource.as_str()])
         }
-        DiskStep::Resize => here.resize(&minor),
+        DiskStep::HoldSize => here.hold_size(&minor),
+        DiskStep::ResizeZeroed => here.resize(&minor, &["--assume-clean"], true),
+        DiskStep::Resize => here.resize(&minor, &[], true),
         // Otherwise DRBD goes on where an earlier verify was cut short.
         DiskStep::Verify => here.run(
             "drbdadm",
@@ -158,7 +169,7 @@ impl JobOnHost<'_> {
         };
         let words = [
             &format!("if={source}"),
-            &format!("of={}", volume.temporary(self.job.id).path()),
+            &format!("of={}", volume.path()),
             &format!("skip={skip}"),
             &format!("seek={offset}"),
             &format!("count={length}"),
@@ -169,6 +180,28 @@ impl JobOnHost<'_> {
             "status=none",
         ];
         self.run("dd", &words)
+    }
+
+    fn zero_added_space(
+        &self,
+        volume: &VolumeName,
+        offset: u64,
+        length: u64,
+    ) -> Result<(), Message> {
+        let is_unused = || {
+            let in_kernel = read_kernel(self.system).unwrap_or_default();
+            let space = added_space(self.system, self.job, &self.us, &in_kernel);
+            space.is_some_and(|it| it.start <= offset && offset + length <= it.end)
+        };
+        if !is_unused() {
+            return Err(has_changed(&self.replica()?));
+        }
+        let written = self.fill(volume, None, offset, length);
+        // The device has grown meanwhile, so the zeros may have crossed its resync.
+        if !is_unused() {
+            verify::watch(self.system, self.job, true)?;
+        }
+        written
     }
 
     /// `drbdadm create-md` would need the volume in drbd.conf, where a boot could find it unfinished.
@@ -311,12 +344,28 @@ impl JobOnHost<'_> {
         Err(has_changed(&replica))
     }
 
+    /// DRBD 9 drops a resize that changes no size (`change_cluster_wide_device_size`). So it gets
+    /// one block more, which it copies at once.
+    fn hold_size(&self, minor: &str) -> Result<(), Message> {
+        let Some(size) = device_size(self.system, minor) else {
+            return Err(has_changed(&self.replica()?));
+        };
+        let grows = drbd::major_version(self.system)? == Some(DrbdVersion::V9);
+        let sectors = size.0 / 512 + if grows { 8 } else { 0 };
+        self.resize(minor, &[&format!("--size={sectors}s")], grows)?;
+        // The peers follow a moment later.
+        self.system.sleep_uninterrupted(Duration::from_secs(2));
+        Ok(())
+    }
+
     /// `drbdadm resize` would give up after five seconds. DRBD 8.4 resizes only with a Primary.
-    fn resize(&self, minor: &str) -> Result<(), Message> {
+    fn resize(&self, minor: &str, options: &[&str], grows: bool) -> Result<(), Message> {
         let before = device_size(self.system, minor);
         let resize = || {
-            self.run("drbdsetup", &["resize", minor])?;
-            self.await_other_size(minor, before);
+            self.run("drbdsetup", &[&["resize", minor], options].concat())?;
+            if grows {
+                self.await_other_size(minor, before);
+            }
             Ok(())
         };
         let replica = self.replica()?;

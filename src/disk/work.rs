@@ -10,6 +10,7 @@ use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
 use crate::core::disk::{cancel, next_step};
 use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::{HostName, has_host};
 use crate::host::context::Context;
@@ -32,16 +33,19 @@ const MAX_ATTEMPTS: usize = 3;
 
 /// Finds a wrong address or a firewall before any replica is given up.
 pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
-    for PlannedJob {
-        job, is_resumed, ..
-    } in &plan.jobs
-    {
-        if *is_resumed || job.new_sites().count() == 0 || matches!(job.work, DiskWork::Rebuild(_)) {
+    for PlannedJob { job, .. } in &plan.jobs {
+        // Where DRBD is up, it listens at that port itself.
+        let mut new_sites = Vec::from_iter(job.new_sites());
+        new_sites.retain(|site| {
+            let host = hosts.survey.find(&site.host);
+            host.is_some_and(|it| it.replica(&job.resource).is_none())
+        });
+        if new_sites.is_empty() || matches!(job.work, DiskWork::Rebuild(_)) {
             continue;
         }
         for site in hosts.survey.needed_sites(job) {
-            let others = job
-                .new_sites()
+            let others = new_sites
+                .iter()
                 .filter(|it| it.host != site.host)
                 .map(|it| it.address);
             let order = DiskOrder::Probe {
@@ -54,7 +58,28 @@ pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Command
     Ok(())
 }
 
+/// What is in the way of an unfinished job may pass, as after a boot. If it lasts, nothing begins.
+fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
+    let context = hosts.context;
+    let began = context.system.clock();
+    while let Err(mut obstacle) = next_step(job, &hosts.survey) {
+        if context.system.clock() > began + OBSTACLE_LIMIT {
+            obstacle.advice.push(OwnCommand::StatusOfFleet.as_see());
+            obstacle.advice.extend(cancel::advice(job, &hosts.survey));
+            return Err(Failure::of_note(Exit::Refused, obstacle));
+        }
+        fail_if_interrupted(context)?;
+        context.sleep(pause_since(context, began));
+        hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
+        check_hosts_answer(job, &hosts.survey)?;
+    }
+    Ok(())
+}
+
 pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+    if let Some(first) = plan.jobs.first().filter(|it| it.is_resumed) {
+        await_way_on(hosts, &first.job).map_err(unchanged)?;
+    }
     save_jobs(hosts, plan).map_err(unchanged)?;
     for PlannedJob {
         job, is_resumed, ..

@@ -1,14 +1,18 @@
-//! `disk grow`: extends the volumes on all hosts, and then the DRBD device.
+//! `disk grow`: extends the volumes on all hosts, and then the DRBD device, without a resync.
 //!
-//! Between the two, the metadata is not at the end of its volume. After a crash, drbd-utils find it
-//! only by their note of the volume's earlier size. So that note is refreshed before a volume is
-//! extended and after the resize, and never in between.
+//! The added space begins with the old metadata, and a guest may use it as soon as the device has
+//! grown. So a first resize only moves the metadata, and holds the device at its size. Each host
+//! then zeroes what lies between the two, and a second resize declares that space equal.
+//!
+//! Until the first resize, the metadata is not at the end of its volume. After a crash, drbd-utils
+//! find it only by their note of the volume's earlier size. So that note is refreshed before a
+//! volume is extended and in the end, and never in between.
 
 use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
-use super::new_replica::{await_resync, check_adjust, demotions};
+use super::new_replica::{await_resync, check_adjust, demotions, fills_after, fills_of};
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
-use super::volume::LvmVolume;
+use super::volume::{DRBD_MAGICS, LvmVolume};
 use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::snapshot::verify_is_owed;
@@ -16,6 +20,10 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::size::{MIB, Size};
 use crate::msg;
+use std::ops::Range;
+
+/// A host looks at DRBD before each of these, so they are short.
+const ZERO_BYTES: u64 = 256 * MIB;
 
 /// Whether the disk is smaller than `size`. One that is plainly larger is refused.
 pub(super) fn is_needed(
@@ -125,11 +133,13 @@ pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<Ne
     if survey.is_verifying(job) {
         return Ok(NextStep::Verify);
     }
+    let is_growth = |(_, step): &DiskTask| {
+        use DiskStep::{Fill, HoldSize, Resize, ResizeZeroed};
+        matches!(step, HoldSize | Fill { .. } | ResizeZeroed | Resize)
+    };
     Ok(match next_step_to_grow(job, size, survey)? {
-        // The smaller disk is compared sooner, and its standby can still take over meanwhile.
-        NextStep::Do(tasks) if tasks.iter().any(|(_, step)| *step == DiskStep::Resize) => {
-            NextStep::Verify
-        }
+        // The smaller disk is compared sooner.
+        NextStep::Do(tasks) if tasks.iter().any(is_growth) => NextStep::Verify,
         NextStep::Done => NextStep::Verify,
         other => other,
     })
@@ -148,11 +158,46 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
     }
 
     check_can_begin(job, survey)?;
-    check_volumes(job, size, survey)?;
     let mut tasks = extend_tasks(job, size, survey)?;
+    let resize = match zero_tasks(job, survey).filter(|_| tasks.is_empty()) {
+        Some(fills) if !fills.is_empty() => return Ok(NextStep::Do(fills)),
+        Some(_) => DiskStep::ResizeZeroed,
+        None => {
+            check_volumes(job, size, survey)?;
+            if survey.can_zero_added_space(job) {
+                DiskStep::HoldSize
+            } else {
+                DiskStep::Resize
+            }
+        }
+    };
     let leader = survey.leading_site(job);
-    tasks.extend(leader.map(|site| (site.host.clone(), DiskStep::Resize)));
+    tasks.extend(leader.map(|site| (site.host.clone(), resize)));
     Ok(NextStep::Do(tasks))
+}
+
+/// What is left to zero. `None`: a host does not show that DRBD keeps off its added space.
+fn zero_tasks(job: &DiskJob, survey: &Survey) -> Option<Vec<DiskTask>> {
+    let mut tasks = Vec::new();
+    for site in job.sites.iter().filter(|site| site.has_disks()) {
+        let GrowingVolume { host, volume } = GrowingVolume::find(site, survey).ok()?;
+        let fills = fills_of(&volume.name, None, host.added_space(job)?, ZERO_BYTES);
+        let left = fills_after(host.last_fills.get(&job.id), fills);
+        tasks.extend(left.into_iter().map(|step| (site.host.clone(), step)));
+    }
+    Some(tasks)
+}
+
+/// The bytes of a volume between the end of its device and the metadata. `block` is the beginning
+/// of the volume's last whole 4 KiB, which are at `offset`. `None` unless they are the superblock of
+/// a device of this size: a removed volume may have left one there.
+pub(crate) fn space_before_metadata(device: Size, offset: u64, block: &[u8]) -> Option<Range<u64>> {
+    let device_sectors = u64::from_be_bytes(*block.first_chunk()?);
+    let magic = u32::from_be_bytes(*block.get(60..)?.first_chunk()?);
+    let metadata_sectors = u32::from_be_bytes(*block.get(64..)?.first_chunk()?);
+    let end = (offset + 4096).checked_sub(u64::from(metadata_sectors) * 512)?;
+    (DRBD_MAGICS.contains(&magic) && device_sectors == device.0 / 512)
+        .then(|| device.0.next_multiple_of(4096)..end)
 }
 
 /// Checks that LVM can extend each volume, and that a thin pool can take what DRBD will write.
@@ -193,11 +238,9 @@ pub(super) fn extend_tasks(
         }
         // A larger volume may have been extended by hand, or by a job that was given up.
         let device = survey.device_size([site], site.volumes[0].number);
-        if volume.size
-            <= growing
-                .host
-                .group(&volume.name.group)?
-                .size_for(device.unwrap_or(Size(0)), job.peer_count())
+        let group = growing.host.group(&volume.name.group)?;
+        if volume.size <= group.size_for(device.unwrap_or(Size(0)), job.peer_count())
+            || growing.host.added_space(job).is_some()
         {
             tasks.push((site.host.clone(), DiskStep::NoteMetadata));
         }

@@ -122,7 +122,8 @@ pub(crate) type DiskTask = (HostName, DiskStep);
 pub(crate) enum DiskStep {
     /// Create the volume under its temporary name. The next two steps also act on that name.
     CreateVolume(VolumeName, Size),
-    /// Copy these bytes of the image to the same place, or write zeros there.
+    /// Copy these bytes of the image to the same place, or write zeros there. In a growing, it
+    /// acts on the added space of the volume itself.
     Fill {
         volume: VolumeName,
         image: Option<String>,
@@ -152,6 +153,11 @@ pub(crate) enum DiskStep {
     ExtendVolume(VolumeName, Size),
     /// Move the metadata to the end of a volume that was extended before a crash.
     FindMetadata,
+    /// Have DRBD move the metadata to the end of all volumes, and keep off the added space.
+    HoldSize,
+    /// Take the added space, which holds only zeros on all hosts.
+    ResizeZeroed,
+    /// Take the added space, with a resync.
     Resize,
     Verify,
     /// The replicas have been compared, so that is no longer owed.

@@ -11,6 +11,7 @@ use crate::core::replication::connect::may_adjust;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::size::{MIB, Size};
 use crate::msg;
+use std::ops::Range;
 
 /// How much one step writes. Even a slow disk does that within the time limit of a login.
 const FILL_BYTES: u64 = 1024 * MIB;
@@ -92,8 +93,7 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
             });
             let last = host.last_fills.get(&job.id);
             let last = last.filter(|_| is_created && is_unchanged);
-            let last = fills.iter().position(|step| Some(step) == last);
-            steps.extend(fills.into_iter().skip(last.map_or(0, |last| last + 1)));
+            steps.extend(fills_after(last, fills));
         }
         steps.push(DiskStep::CompleteVolume {
             volume,
@@ -104,12 +104,20 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
 }
 
 fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> {
-    match &job.work {
-        DiskWork::Add(disk) => Ok(disk.size),
-        _ => survey
-            .device_size(job.staying_sites(), volume)
-            .ok_or_else(|| no_source(job)),
+    if let DiskWork::Add(disk) = &job.work {
+        return Ok(disk.size);
     }
+    let mut size = survey.device_size(job.staying_sites(), volume);
+    // An unfinished growing may hold the device at its size. `drbdadm adjust` ends that.
+    for site in job.staying_sites().filter(|site| site.has_disks()) {
+        if let Some(host) = survey.find(&site.host)
+            && host.in_kernel.size_limit(&job.resource).is_some()
+        {
+            let name = volume_below(&site.volumes[0], &site.host)?;
+            size = size.max(host.volume(&name).map(|it| it.size));
+        }
+    }
+    size.ok_or_else(|| no_source(job))
 }
 
 /// Overwrites what an earlier guest has left. With an image, DRBD does that on the further hosts.
@@ -130,17 +138,30 @@ fn fill_steps(
     };
     let mut steps = Vec::new();
     for (image, bytes) in parts {
-        for offset in bytes.clone().step_by(FILL_BYTES as usize) {
-            let length = FILL_BYTES.min(bytes.end - offset);
-            steps.push(DiskStep::Fill {
-                volume: volume.clone(),
-                image: image.cloned(),
-                offset,
-                length,
-            });
-        }
+        steps.extend(fills_of(volume, image, bytes, FILL_BYTES));
     }
     steps
+}
+
+pub(super) fn fills_of(
+    volume: &VolumeName,
+    image: Option<&String>,
+    bytes: Range<u64>,
+    longest: u64,
+) -> Vec<DiskStep> {
+    let fill = |offset| DiskStep::Fill {
+        volume: volume.clone(),
+        image: image.cloned(),
+        offset,
+        length: longest.min(bytes.end - offset),
+    };
+    bytes.clone().step_by(longest as usize).map(fill).collect()
+}
+
+/// Those that follow the last one that has ended.
+pub(super) fn fills_after(last: Option<&DiskStep>, mut fills: Vec<DiskStep>) -> Vec<DiskStep> {
+    let last = fills.iter().position(|step| Some(step) == last);
+    fills.split_off(last.map_or(0, |last| last + 1))
 }
 
 /// Checks that a staying host has the data, and that no other one is cut off from it.

@@ -43,7 +43,7 @@ pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Not
     Ok(())
 }
 
-/// The resync writes all of the new part. A full pool fails the writes of every guest in it.
+/// A growing writes all of the new part. A full pool fails the writes of every guest in it.
 pub(super) fn check_pool(host: &HostDisks, volume: &LvmVolume, more: u64) -> Result<(), Note> {
     let name = volume.pool.as_ref().map(|pool| VolumeName {
         group: volume.name.group.clone(),

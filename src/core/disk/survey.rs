@@ -23,6 +23,7 @@ use crate::core::words::size::Size;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::LazyLock;
 
 pub(crate) const DRBD_CONF: &str = "/etc/drbd.conf";
@@ -91,6 +92,10 @@ pub(crate) struct HostDisks {
     /// The last [`DiskStep::Fill`] that has ended here, by the id of its job.
     #[serde(default)]
     pub last_fills: BTreeMap<u32, DiskStep>,
+    /// The bytes of each growing volume that DRBD keeps off, by the id of its job. A host has this
+    /// from 0.8.0 on, with [`DiskStep::HoldSize`] and [`DiskStep::ResizeZeroed`].
+    #[serde(default)]
+    pub added_spaces: Option<BTreeMap<u32, Range<u64>>>,
     /// The resources that were attached here while they grew.
     #[serde(default)]
     pub owed_verifies: Vec<ResourceName>,
@@ -153,6 +158,9 @@ pub(crate) struct UsedByDrbd {
     pub names: BTreeSet<String>,
     pub minors: BTreeSet<u32>,
     pub ports: BTreeSet<u16>,
+    /// The option `size`, by resource.
+    #[serde(default)]
+    size_limits: BTreeMap<String, Size>,
 }
 
 impl UsedByDrbd {
@@ -168,11 +176,21 @@ impl UsedByDrbd {
                     ("address" | "_this_host", Some((_, port))) => {
                         used.ports.extend(port.parse::<u16>())
                     }
+                    ("size", _) => {
+                        if let Some(Ok(sectors)) = last.strip_suffix('s').map(str::parse::<u64>) {
+                            let name = resource.word(1).to_string();
+                            used.size_limits.insert(name, Size(sectors * 512));
+                        }
+                    }
                     _ => {}
                 }
             }
         }
         Some(used)
+    }
+
+    pub(crate) fn size_limit(&self, resource: &ResourceName) -> Option<Size> {
+        self.size_limits.get(resource.as_str()).copied()
     }
 
     fn add_site(&mut self, resource: &ResourceName, site: &Site) {
@@ -238,6 +256,10 @@ impl HostDisks {
     pub(crate) fn has_brought_up(&self, resource: &ResourceName, site: &Site) -> bool {
         self.has_all_disks_attached(resource)
             || (!site.has_disks() && self.replica(resource).is_some())
+    }
+
+    pub(crate) fn added_space(&self, job: &DiskJob) -> Option<Range<u64>> {
+        self.added_spaces.as_ref()?.get(&job.id).cloned()
     }
 
     pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {
@@ -609,6 +631,15 @@ impl Survey {
             let layout = witness.own_layout(&job.resource);
             layout.is_some_and(|it| !it.has_host(&holder.host))
                 && witness.jobs.iter().all(|it| it.id != job.id)
+        })
+    }
+
+    /// Whether each host knows the steps for that, and finds its volume in sysfs.
+    pub(crate) fn can_zero_added_space(&self, job: &DiskJob) -> bool {
+        job.sites.iter().filter(|it| it.has_disks()).all(|site| {
+            self.find(&site.host).is_some_and(|host| {
+                host.added_spaces.is_some() && host.sector_sizes.contains_key(&site.volumes[0].disk)
+            })
         })
     }
 

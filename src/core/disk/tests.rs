@@ -101,6 +101,21 @@ fn external_metadata_and_resources_of_linstor_are_left_alone() {
 }
 
 #[test]
+fn only_the_superblock_of_this_device_bounds_what_is_zeroed() {
+    // The size of the device, the magic number and the size of the metadata, on 64 MiB.
+    let mut block = [0; 512];
+    block[..8].copy_from_slice(&65_464u64.to_be_bytes());
+    block[60..68].copy_from_slice(b"\x83\x74\x02\x6c\0\0\0\x50");
+    let space = |sectors: u64, block: &[u8]| {
+        grow::space_before_metadata(Size(sectors * 512), (64 << 20) - 4096, block)
+    };
+    assert_eq!(space(65_464, &block), Some(65_464 * 512..65_496 * 1024));
+    assert_eq!(space(65_456, &block), None);
+    block[63] = 0;
+    assert_eq!(space(65_464, &block), None);
+}
+
+#[test]
 fn a_disk_with_a_fixed_size_does_not_grow() {
     let (size, survey) = (Size(1 << 30), Survey::default());
     assert!(grow::is_needed(&layout(), size, &survey).unwrap());

@@ -173,6 +173,12 @@ pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
         .ok()
 }
 
+/// The size of a device, in sectors of 512 bytes.
+pub(crate) fn sectors_of(system: &dyn System, path: &str) -> Option<u64> {
+    let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
+    attribute(system, &name, "size")?.parse().ok()
+}
+
 /// How many sectors were written to a device since it appeared.
 pub(crate) fn written_sectors(system: &dyn System, path: &str) -> Option<u64> {
     let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;

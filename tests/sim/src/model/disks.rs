@@ -260,6 +260,7 @@ impl Fleet {
                 replica.exposed = replica.current;
             }
             replica.disks.fill(Disk::Diskless);
+            replica.size_limit = None;
         }
         for peer in self.other_hosts(host, resource) {
             for (here, there) in [(host, peer.as_str()), (peer.as_str(), host)] {
@@ -293,7 +294,23 @@ impl Fleet {
         }
     }
 
-    /// The disk is taken for old until a peer has been compared with it.
+    /// The disk has the states of its meta data, and each connected peer is compared with it
+    /// (`receive_state`, for `D_NEGOTIATING`).
+    fn attach_late_disk(&mut self, host: &str, resource: &str, disks: Vec<Disk>) {
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        replica.disks = disks;
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
+        let peers = Vec::from_iter(replica.connected().map(|(peer, _)| peer.clone()));
+        for peer in peers {
+            if self.drbd_path(host, &peer) {
+                self.handshake(resource, host, &peer);
+            }
+        }
+        self.trust_consistent_disk(host, resource, FencingFlag::AsConfigured);
+        self.settle_links();
+    }
+
+    /// A disk that was detached is taken for old until a peer has been compared with it.
     pub fn attach_backing_disk(&mut self, host: &str, resource: &str) {
         let is_v9 = self.host(host).drbd == DrbdVersion::V9;
         let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) else {
@@ -302,6 +319,9 @@ impl Fleet {
         // In DRBD 8 it is an option of the disk, so `drbdadm attach` takes it from drbd.conf.
         if !is_v9 && replica.is_diskless() {
             replica.options.fencing = replica.configured.fencing.clone();
+        }
+        if let Some(disks) = replica.unattached.take() {
+            return self.attach_late_disk(host, resource, disks);
         }
         let state = if replica.current == JUST_CREATED {
             Disk::Inconsistent

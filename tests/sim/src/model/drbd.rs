@@ -145,6 +145,15 @@ pub struct Replica {
     /// The disk is broken, and cannot be attached.
     #[serde(default)]
     pub broken: bool,
+    /// The option `size` in bytes, as `resize --size` sets it. The meta data does not have it.
+    #[serde(default)]
+    pub size_limit: Option<u64>,
+    /// Its backing device is not there yet.
+    #[serde(default)]
+    pub is_late: bool,
+    /// The states in the meta data, while no attach has succeeded since the boot.
+    #[serde(default)]
+    pub unattached: Option<Vec<Disk>>,
     /// DRBD 9: it has a quorum. Only kept up to date if the options ask for one.
     #[serde(default)]
     pub quorate: bool,
@@ -314,6 +323,9 @@ impl Replica {
             client: false,
             blank: false,
             broken: false,
+            size_limit: None,
+            is_late: false,
+            unattached: None,
             quorate: false,
             suspended_by_user: false,
             crashed: false,
@@ -385,6 +397,7 @@ impl Replica {
         self.writes = Writes::default();
         self.data.fill(BTreeMap::new());
         (self.blank, self.broken, self.crashed) = (false, false, false);
+        self.unattached = None;
         self.corrupt = 0;
         for link in self.peers.values_mut() {
             (link.base, link.written, link.marked, link.differing) = (0, 0, 0, 0);
@@ -419,6 +432,10 @@ impl Replica {
     }
 
     fn forget_runtime(&mut self) {
+        self.size_limit = None;
+        if let Some(disks) = self.unattached.take() {
+            self.disks = disks;
+        }
         self.up = false;
         self.role = Role::Secondary;
         self.explicit = false;
@@ -729,13 +746,18 @@ impl Fleet {
         }
     }
 
-    /// `drbdadm up`. False if the resource is up already, or has no meta data.
+    /// `drbdadm up`. False if the resource is up already, or has no meta data. If only the attach
+    /// fails, `adjust` connects all the same (`_run_deferred_cmds`).
     pub fn drbd_up(&mut self, host: &str, resource: &str) -> bool {
         let Some(replica) = self.replica_mut(host, resource) else {
             return false;
         };
-        if replica.up || replica.blank {
+        if replica.up || (replica.blank && !replica.is_diskless()) {
             return false;
+        }
+        if replica.is_late || replica.blank {
+            replica.unattached = Some(replica.disks.clone());
+            replica.disks.fill(Disk::Diskless);
         }
         replica.up = true;
         replica.role = Role::Secondary;

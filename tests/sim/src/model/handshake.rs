@@ -205,6 +205,7 @@ impl Fleet {
             }
         }
         self.log(format!("{a}–{b}: {resource} connected"));
+        self.share_size_limit(resource, a, b);
         if target.is_none() && are_compared && !is_v9 && ends.iter().any(End::is_primary) {
             self.grow_without_resync(resource, a, b);
         }

@@ -3,8 +3,9 @@
 //! The guests' data stays in the [`Replica`](super::Replica). A volume has what decides whether
 //! that can be attached, and how large it is.
 
-use crate::model::{Fleet, Millis, Version};
+use crate::model::{Fleet, Millis, Resource, Version};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 use xen_drbd::core::drbd::Disk;
 
 pub const EXTENT_BYTES: u64 = 4 << 20;
@@ -56,6 +57,8 @@ pub struct PendingResize {
     pub due: Millis,
     pub host: String,
     pub resource: String,
+    #[serde(default)]
+    pub assumes_clean: bool,
 }
 
 impl LogicalVolume {
@@ -73,15 +76,19 @@ impl LogicalVolume {
     }
 
     pub fn is_all_overwritten(&self) -> bool {
+        self.is_overwritten(0, self.bytes)
+    }
+
+    pub fn is_overwritten(&self, from: u64, to: u64) -> bool {
         let mut parts = self.overwritten.clone();
         parts.sort();
-        let mut reached = 0;
+        let mut reached = from;
         for (start, end) in parts {
             if start <= reached {
                 reached = reached.max(end);
             }
         }
-        reached >= self.bytes
+        reached >= to
     }
 
     /// What `drbdmeta check-resize` does.
@@ -91,6 +98,11 @@ impl LogicalVolume {
             self.noted_end = self.bytes;
         }
     }
+}
+
+/// The superblock, the activity log and the bitmaps at the end of a volume.
+fn metadata_bytes(volume: u64, peers: usize) -> u64 {
+    36 * 1024 + (volume / 4096 / 8).next_multiple_of(4096) * peers as u64
 }
 
 /// The kernel's name of the disk of a host's first, second … group.
@@ -184,8 +196,34 @@ impl Fleet {
             sizes.extend(self.logical_volume(member, &disks[0]).map(|it| it.bytes));
         }
         let volume = sizes.into_iter().min().unwrap_or(0);
-        let bitmap = (volume / 4096 / 8).next_multiple_of(4096);
-        volume.saturating_sub(36 * 1024 + bitmap * (members.len() as u64 - 1))
+        volume.saturating_sub(metadata_bytes(volume, members.len() - 1))
+    }
+
+    /// The resource that has this backing device.
+    fn resource_on(&self, host: &str, path: &str) -> Option<&Resource> {
+        let mut own = self.resources.iter().filter(|it| it.is_in_file_of(host));
+        own.find(|it| it.disks_on(host).iter().any(|disk| disk == path))
+    }
+
+    /// The bytes between the end of the device and the metadata, if that is at the volume's end.
+    pub fn unused_part(&mut self, host: &str, path: &str) -> Option<Range<u64>> {
+        let volume = self.logical_volume(host, path)?.clone();
+        let resource = self.resource_on(host, path)?;
+        let peers = self.other_hosts(host, &resource.name).len();
+        (volume.metadata_end == Some(volume.bytes))
+            .then(|| resource.bytes..volume.bytes - metadata_bytes(volume.bytes, peers))
+    }
+
+    /// Two that connect agree on the smaller limit (`receive_sizes`).
+    pub(crate) fn share_size_limit(&mut self, name: &str, a: &str, b: &str) {
+        let limits = [a, b].map(|host| self.replica(host, name).and_then(|it| it.size_limit));
+        let Some(limit) = limits.into_iter().flatten().min() else {
+            return;
+        };
+        for host in [a, b] {
+            let replica = self.replica_mut(host, name).expect("a replica");
+            replica.size_limit = Some(limit).filter(|_| !replica.is_diskless());
+        }
     }
 
     /// The disks of the groups and the logical volumes: the path, the kernel's name and the sector
@@ -205,9 +243,33 @@ impl Fleet {
         devices
     }
 
+    /// A fleet without storage shows a backing device only while DRBD lacks it: its path, the
+    /// kernel's name, and whether it was attached since the boot.
+    fn detached_devices(&self, host: &str) -> Vec<(String, String, bool)> {
+        let mut devices = Vec::new();
+        for resource in self.resources.iter().filter(|_| !self.has_storage) {
+            let replica = resource.on.get(host);
+            if let Some(replica) = replica.filter(|it| it.is_diskless() && !it.client) {
+                for volume in &resource.volumes {
+                    let name = format!("dm-{}", 2000 + volume.minor);
+                    devices.push((volume.disk.clone(), name, replica.unattached.is_none()));
+                }
+            }
+        }
+        devices
+    }
+
     pub fn resolve_storage(&self, host: &str, path: &str) -> Option<String> {
+        if self
+            .resource_on(host, path)
+            .is_some_and(|it| it.on[host].is_late)
+        {
+            return None;
+        }
         let mut devices = self.storage_devices(host).into_iter();
-        let (_, name, _) = devices.find(|(own, ..)| own == path)?;
+        let mut detached = self.detached_devices(host).into_iter();
+        let name = devices.find(|it| it.0 == path).map(|it| it.1);
+        let name = name.or_else(|| detached.find(|it| it.0 == path).map(|it| it.1))?;
         Some(format!("/dev/{name}"))
     }
 
@@ -217,13 +279,24 @@ impl Fleet {
         for (path, name, sector_bytes) in self.storage_devices(host) {
             let folder = format!("/sys/class/block/{name}");
             let volume = self.host(host).volumes.iter().find(|it| it.path() == path);
-            let writes = volume.map_or(0, |it| it.overwritten.len());
+            // An attach writes to the metadata.
+            let resource = self.resource_on(host, &path);
+            let writes = match resource.map(|it| it.on[host].unattached.is_none()) {
+                Some(was_attached) => usize::from(was_attached),
+                None => volume.map_or(0, |it| it.overwritten.len()),
+            };
+            let sectors = volume.map_or(2048, |it| it.bytes / 512);
             files.push((format!("{folder}/stat"), format!("0 0 0 0 0 0 {writes}\n")));
-            files.push((format!("{folder}/size"), "2048\n".to_string()));
+            files.push((format!("{folder}/size"), format!("{sectors}\n")));
             files.push((
                 format!("{folder}/queue/logical_block_size"),
                 format!("{sector_bytes}\n"),
             ));
+        }
+        for (_, name, was_attached) in self.detached_devices(host) {
+            let (folder, writes) = (format!("/sys/class/block/{name}"), u8::from(was_attached));
+            files.push((format!("{folder}/stat"), format!("0 0 0 0 0 0 {writes}\n")));
+            files.push((format!("{folder}/size"), "2048\n".to_string()));
         }
         files
     }
@@ -251,12 +324,22 @@ impl Fleet {
         }
     }
 
-    /// The flags and the magic number of DRBD's superblock, if that is what is read.
+    /// The first sector of DRBD's superblock, or its flags and magic number, if that is what is read.
     pub fn superblock_part(&mut self, host: &str, path: &str, offset: u64) -> Option<Vec<u8>> {
         let mut volume = self.logical_volume(host, path)?.clone();
         if let VolumeKind::Snapshot(origin) = &volume.kind {
             let origin = format!("{}/{origin}", volume.group);
             volume = self.logical_volume(host, &origin)?.clone();
+        }
+        if offset == volume.bytes - 4096 {
+            let mut sector = vec![0; 512];
+            if let Some(unused) = self.unused_part(host, path) {
+                let metadata = ((volume.bytes - unused.end) / 512) as u32;
+                sector[..8].copy_from_slice(&(unused.start / 512).to_be_bytes());
+                sector[60..64].copy_from_slice(&[0x83, 0x74, 0x02, 0x6c]);
+                sector[64..68].copy_from_slice(&metadata.to_be_bytes());
+            }
+            return Some(sector);
         }
         if offset != volume.bytes - 4096 + 56 {
             return None;
@@ -272,7 +355,11 @@ impl Fleet {
     /// bitmap!" Real hosts may need a second connect until both have the new size.
     pub(crate) fn grow_without_resync(&mut self, name: &str, a: &str, b: &str) {
         let before = self.resource(name).expect("a resource").bytes;
-        if before == 0 {
+        if before == 0
+            || self
+                .replica(a, name)
+                .is_some_and(|it| it.size_limit.is_some())
+        {
             return;
         }
         let bytes = self.possible_bytes(a, name);
@@ -294,7 +381,13 @@ impl Fleet {
                 .replica(&pending.host, &pending.resource)
                 .is_some_and(|it| it.up)
             {
-                crate::programs::drbd_size::resize_now(self, &pending.host, &pending.resource);
+                crate::programs::drbd_size::resize_now(
+                    self,
+                    &pending.host,
+                    &pending.resource,
+                    None,
+                    pending.assumes_clean,
+                );
             }
         }
     }

@@ -70,6 +70,7 @@ fn action(
         "up" | "adjust" | "attach" if replica.blank => {
             drbdadm_disk::no_meta_data(arguments.generation, resource, "apply-al")
         }
+        "attach" if replica.is_late => drbdadm_disk::no_device(arguments.generation, resource),
         "attach" if replica.broken => Printed::fail(
             10,
             format!(
@@ -132,7 +133,7 @@ fn action(
             f.change_volumes(host, name, LogicalVolume::move_metadata_by_note);
             Printed::ok("")
         }
-        "resize" | "check-resize" => match drbd_size::resize(f, host, name) {
+        "resize" | "check-resize" => match drbd_size::resize(f, host, name, &[]) {
             Printed { code: 0, .. } => drbd_size::note_size(f, host, name),
             failure => failure,
         },
@@ -577,10 +578,11 @@ fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> P
         return Printed::default();
     };
     if f.replica(host, name)
-        .is_some_and(|r| r.is_diskless() && !r.broken)
+        .is_some_and(|r| r.is_diskless() && !r.broken && !r.is_late)
     {
         f.attach_backing_disk(host, name);
     }
+    drbd_size::lift_limit(f, host, name);
     f.learn_peers(host, name);
     let mut refused = None;
     for peer in f.other_hosts(host, name) {

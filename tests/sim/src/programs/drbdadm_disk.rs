@@ -68,6 +68,16 @@ pub fn no_meta_data(generation: DrbdVersion, resource: &Resource, command: &str)
     Printed::fail(1, format!("No valid meta data found\n{ended}"))
 }
 
+/// The error of an attach whose backing device is not there.
+pub fn no_device(generation: DrbdVersion, resource: &Resource) -> Printed {
+    let disk = &resource.volumes[0].disk;
+    let ended = terminated(generation, resource, "apply-al", 20);
+    Printed::fail(
+        1,
+        format!("open({disk}) failed: No such file or directory\n{ended}"),
+    )
+}
+
 fn terminated(generation: DrbdVersion, resource: &Resource, command: &str, code: i32) -> String {
     let format = if generation == DrbdVersion::V9 {
         "v09"

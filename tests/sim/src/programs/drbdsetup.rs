@@ -49,7 +49,9 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             .lab
             .with(|f| meta_data(f, ctx.host, command, operands))
             .unwrap_or_else(|| Printed::fail(10, "No such peer device\n")),
-        "resize" => on_minor(ctx, operands, drbd_size::resize),
+        "resize" => on_minor(ctx, operands, |f, host, name| {
+            drbd_size::resize(f, host, name, &options)
+        }),
         "resume-io" => on_minor(ctx, operands, resume_io),
         "check-resize" => on_minor(ctx, operands, drbd_size::note_size),
         "new-current-uuid" if options == ["--clear-bitmap"] => {
@@ -163,7 +165,7 @@ fn buffers_line(replica: &Replica, indent: usize) -> String {
 fn on_minor(
     ctx: &Ctx<'_>,
     operands: &[&str],
-    command: fn(&mut Fleet, &str, &str) -> Printed,
+    command: impl Fn(&mut Fleet, &str, &str) -> Printed,
 ) -> Printed {
     ctx.lab.with(|f| {
         let resource = find(
@@ -558,9 +560,13 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
     );
     for volume in &resource.volumes_on(host) {
         out += &format!(
-            "        volume {} {{\n            device\t\t\tminor {};\n            disk\t\t\t\"{}\";\n            meta-disk\t\t\tinternal;\n        }}\n",
+            "        volume {} {{\n            device\t\t\tminor {};\n            disk\t\t\t\"{}\";\n            meta-disk\t\t\tinternal;\n",
             volume.number, volume.minor, volume.disk
         );
+        if let Some(limit) = size_line(replica) {
+            out += &format!("            disk {{\n{limit}            }}\n");
+        }
+        out += "        }\n";
     }
     out += "    }\n";
     for (peer, link) in &replica.peers {
@@ -651,10 +657,18 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
                 replica.options.fencing
             );
         }
+        out += &size_line(replica).unwrap_or_default();
         out += &rate_lines(replica);
         out += "            }\n        }\n";
     }
     out + "    }\n}\n"
+}
+
+fn size_line(replica: &Replica) -> Option<String> {
+    let sectors = replica.size_limit? / 512;
+    Some(format!(
+        "                size            \t{sectors}s; # bytes\n"
+    ))
 }
 
 /// `drbdsetup MINOR show` has no resource around the sections, and marks the defaults.

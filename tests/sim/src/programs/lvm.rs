@@ -284,7 +284,11 @@ impl Lvm<'_> {
                 .unwrap_or(0)
         };
         let (start, end) = (number("seek="), number("seek=") + number("count="));
-        let volume = self.overwrite(word)?;
+        let unused = self.fleet.unused_part(self.host, word);
+        let volume = match unused {
+            Some(unused) if unused.start <= start && end <= unused.end => self.volume(word)?,
+            _ => self.overwrite(word)?,
+        };
         if end > volume.bytes {
             return Err("No space left on device".to_string());
         }
