@@ -275,6 +275,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         suspended: vec![],
         unrecognized_line: None,
         data_generation: None,
+        has_late_disk: false,
     };
     let config = |domu: &str| ConfigSummary {
         domu: domu.parse().expect("a name"),

@@ -531,6 +531,7 @@ mod tests {
                 suspended: vec![],
                 unrecognized_line: None,
                 data_generation: None,
+                has_late_disk: false,
             };
             data_state(&replica, None, &"dom0-alpha".parse().unwrap())
         };

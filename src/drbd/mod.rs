@@ -35,7 +35,7 @@ pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::ShowOutput;
 
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{DrbdVersion, Options, Peer, Replica, ResourceConfig};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Options, Peer, Replica, ResourceConfig};
 use crate::core::replication::connect::ConnectPermit;
 use crate::core::snapshot::OptionChange;
 use crate::core::words::names::ResourceName;
@@ -281,6 +281,19 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
         &["secondary", resource.as_str()],
         ROLE_CHANGE_TIMEOUT,
     )
+}
+
+/// Attaches the backing device of one volume. DRBD 8.3 knows only the implicit one.
+pub(crate) fn attach(
+    system: &dyn System,
+    resource: &ResourceName,
+    volume: &ConfiguredVolume,
+) -> Result<(), DrbdCommandError> {
+    let mut target = resource.to_string();
+    if !volume.implicit {
+        target += &format!("/{}", volume.number);
+    }
+    run_drbdadm(system, &["attach", &target], ROLE_CHANGE_TIMEOUT)
 }
 
 /// Lets the writes of a Primary go on that wait for a `fence-peer` handler.

@@ -185,6 +185,7 @@ mod tests {
             suspended: vec![],
             unrecognized_line: None,
             data_generation: None,
+            has_late_disk: false,
         }
     }
 

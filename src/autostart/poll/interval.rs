@@ -15,6 +15,9 @@ use std::time::Duration;
 /// The first pause of the *backoff*: a series of pauses, each twice as long as the one before.
 const FIRST_BACKOFF_PAUSE: Duration = Duration::from_secs(5);
 
+/// The longest pause while a backing device is awaited.
+const LATE_DISK_PAUSE: Duration = Duration::from_secs(60);
+
 /// What the choice of a pause keeps for the next one.
 #[derive(Default)]
 pub(super) struct TurnPauses {
@@ -40,8 +43,12 @@ impl TurnPauses {
         has_checked_all: bool,
     ) -> Duration {
         let mut pause = random_pause(system);
+        let has_late_disk = !round.boot_state.late_disks.is_empty();
+        if has_late_disk {
+            pause = LATE_DISK_PAUSE;
+        }
         // A domU on a shared resource may wait for its volume, or for another host's sshd.
-        if round.waits_without_event {
+        if round.waits_without_event || has_late_disk {
             pause = pause.min(self.next_backoff_pause(replicas, has_checked_all));
         }
         // A domU may be rebooting on another host. It is started if it is still down after this.

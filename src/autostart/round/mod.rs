@@ -3,7 +3,8 @@
 //!
 //! The boot state is the file with all decisions since the boot. [`run`] takes these steps:
 //!
-//! 1. Inspect this host and read the configs. If that fails, the domUs wait ([`unreadable`]).
+//! 1. Inspect this host, attach its [`late_disks`], and read the configs. If the host or the
+//!    configs cannot be read, the domUs wait ([`unreadable`]).
 //! 2. Keep the declarations of dead hosts valid after a resync ([`Round::renew_absence_proofs`]).
 //! 3. Decide about each domU. For one that may start, claim its disks and create it ([`configs`]).
 //! 4. Correct the takeovers of the domUs that now run on another host than before.
@@ -12,6 +13,7 @@
 
 mod configs;
 mod interrupted_claims;
+mod late_disks;
 mod unreadable;
 
 use crate::cli::xen_drbd_auto::StartOptions;
@@ -99,6 +101,7 @@ pub(crate) fn run(
             return Ok(round);
         }
     };
+    late_disks::attach(system, &host_state.drbd, &mut round.boot_state);
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
         // A `start` fails to its caller. The daemon goes on, and checks again later.
@@ -150,6 +153,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
         }
         RoundTrigger::Recheck => {}
     }
+    boot_state.has_unseen_disks |= boot_state.version == 0;
     boot_state.version = BootState::VERSION;
     boot_state.daemon_stopped_at = None;
     if scope == RoundScope::AllDomus {

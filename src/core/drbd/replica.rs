@@ -3,7 +3,9 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Replication, ResourceConfig, Role, Suspension};
+use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
+use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -146,6 +148,9 @@ pub struct Replica {
     /// read it, and only if [`Replica::may_have_hidden_mismatch`]. Older releases do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_generation: Option<DataGeneration>,
+    /// Its backing device has not appeared since the boot. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_late_disk: bool,
 }
 
 impl Replica {
@@ -160,6 +165,7 @@ impl Replica {
             suspended: vec![],
             unrecognized_line: None,
             data_generation: None,
+            has_late_disk: false,
         }
     }
 
@@ -307,6 +313,13 @@ impl Replica {
             .map(|v| format!(" {}", v.replication))
             .collect();
         format!("{name} {role}/{peer_roles} {connections} {disks}/{peer_disks}{copying}")
+    }
+
+    pub(crate) fn describe_late_disk(&self) -> Message {
+        msg!(
+            "the backing device of {} has not appeared since the boot",
+            self.resource
+        )
     }
 
     /// Whether some peer has [`Peer::differing_kib`].

@@ -29,6 +29,8 @@ pub(crate) enum DrbdHealth {
     Secondary,
     /// The disk of the host that is shown, or that of a peer, has failed.
     DiskFailed,
+    /// A backing device has not appeared since its host's boot.
+    DiskLate,
     /// The resource is not up on any host that has answered.
     Down,
     StandAlone,
@@ -88,6 +90,9 @@ impl<'a> Domu<'a> {
             if !self.is_busy() && on_host.runs_on_secondary(disk) {
                 worst = worst.max(DrbdHealth::Secondary);
             }
+        }
+        if self.disks().any(|disk| disk.replica.has_late_disk) {
+            worst = worst.max(DrbdHealth::DiskLate);
         }
         if has_disks && self.is_dual_primary_enabled() {
             worst = worst.max(DrbdHealth::DualPrimary);
@@ -198,6 +203,7 @@ impl DrbdHealth {
             DrbdHealth::NotConnected => Color::Red.cell(msg!("not connected")),
             DrbdHealth::Secondary => Color::Red.cell("Secondary"),
             DrbdHealth::DiskFailed => Color::Red.cell(msg!("disk failed")),
+            DrbdHealth::DiskLate => Color::Red.cell(msg!("disk late")),
             DrbdHealth::Down => Color::Red.cell(msg!("down")),
             DrbdHealth::StandAlone => Color::Red.cell("StandAlone"),
             DrbdHealth::SplitBrain => Color::Red.cell(msg!("split brain")),
@@ -219,7 +225,7 @@ impl DrbdHealth {
             DrbdHealth::NoQuorum => "no quorum",
             DrbdHealth::NotConnected => "not connected",
             DrbdHealth::Secondary => "Secondary",
-            DrbdHealth::DiskFailed => "disk failed",
+            DrbdHealth::DiskFailed | DrbdHealth::DiskLate => "disk failed",
             DrbdHealth::Down => "down",
             DrbdHealth::StandAlone => "StandAlone",
             DrbdHealth::SplitBrain => "split brain",

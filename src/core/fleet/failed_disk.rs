@@ -19,8 +19,13 @@ pub(crate) fn failed_disk_problem(
     // peers, a new one could join two sides of a split that is not seen from here.
     let is_safe = matches!(&disk.links[..], [peer] if peer.is_connected() && peer.is_up_to_date());
     let advice = is_safe.then(|| Advice::replace_disk(disk.name()));
+    let what = if replica.has_late_disk {
+        replica.describe_late_disk()
+    } else {
+        msg!("its disk of DRBD {} has failed", disk.name())
+    };
     Some(HostProblem {
         resource: Some(disk.name().clone()),
-        ..HostProblem::new(msg!("its disk of DRBD {} has failed", disk.name()), advice)
+        ..HostProblem::new(what, advice)
     })
 }

@@ -8,6 +8,7 @@ use crate::drbd::get_gi::ReadAhead;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;
+use crate::host::store::autostart_files::try_boot_state;
 use crate::host::store::growing_disks;
 use crate::system::{CallError, Output, System};
 use std::cell::LazyCell;
@@ -107,6 +108,11 @@ impl DrbdState {
                 self.replicas.clear();
                 self.read_errors.push(format!("DRBD's roles: {why}"));
             }
+        }
+        let boot_state = LazyCell::new(|| try_boot_state(system).unwrap_or_default());
+        for replica in &mut self.replicas {
+            replica.has_late_disk = replica.volumes.iter().any(|it| it.disk.is_lost())
+                && boot_state.late_disks.contains(&replica.resource);
         }
         self
     }

@@ -74,6 +74,12 @@ pub struct BootState {
     /// renews that proof (see [`crate::core::stored::absence`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
+    /// No round of this boot has been able to look for late disks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unseen_disks: bool,
+    /// Resources whose backing device has not appeared since the boot. It is attached when it does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub late_disks: Vec<ResourceName>,
 }
 
 /// The decisions about one config since the boot.
@@ -329,12 +335,13 @@ impl BootState {
         without_config.cloned().collect()
     }
 
-    /// Whether the daemon has work: a domU waits, DRBD options must still be restored, or a resync
-    /// must be followed to its end.
+    /// Whether the daemon has work: a domU waits, DRBD options must still be restored, a resync
+    /// must be followed to its end, or a disk is late.
     pub fn has_pending_work(&self) -> bool {
         self.waiting_domus().next().is_some()
             || !self.options_to_restore.is_empty()
             || !self.resyncing.is_empty()
+            || !self.late_disks.is_empty()
     }
 
     /// Whether a daemon should be running: there is work for it, and no admin has stopped it.
@@ -348,7 +355,9 @@ impl BootState {
             self.waiting_domus().map(|(file, domu)| domu.name(file)),
             ", ",
         );
-        if domus.is_empty() && !self.resyncing.is_empty() {
+        if domus.is_empty() && !self.late_disks.is_empty() {
+            msg!("the backing device of {}", join(&self.late_disks, ", "))
+        } else if domus.is_empty() && !self.resyncing.is_empty() {
             msg!("the resync of {}", join(&self.resyncing, ", "))
         } else if domus.is_empty() {
             msg!("the DRBD options")

@@ -213,6 +213,7 @@ impl Pair {
             suspended: vec![],
             unrecognized_line: None,
             data_generation: None,
+            has_late_disk: false,
         }
     }
 
