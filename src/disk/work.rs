@@ -257,7 +257,8 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
             Ok(NextStep::Do(tasks)) => return Ok(Some(tasks)),
             Ok(NextStep::Brief(tasks)) => {
                 hosts.survey.run_notes.briefed.insert(job.id);
-                return Ok(Some(tasks));
+                do_tasks(hosts, job, &tasks)?;
+                continue;
             }
             Ok(NextStep::Verify) => {
                 verify::settle(hosts, job)?;

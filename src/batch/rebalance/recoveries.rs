@@ -147,11 +147,7 @@ fn is_left_alone(
 /// Whether only the operator can decide what to do about a problem: the domU was seen on two hosts,
 /// or the tables leave in doubt where its home is.
 pub(super) fn needs_a_person(problem: &Problem) -> bool {
-    problem.is_running_twice()
-        || matches!(
-            problem,
-            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_)
-        )
+    problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
 }
 
 /// Whether DRBD suggests that the domU also runs on a host that was not seen. Unlike those of

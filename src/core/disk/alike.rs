@@ -116,7 +116,8 @@ pub(crate) fn remarks(job: &DiskJob, survey: &Survey) -> Vec<Message> {
             ));
         }
     }
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    let sites = survey.needed_sites(job).into_iter();
+    for site in sites.filter(|site| site.has_disks()) {
         let mut volumes = site.volumes.iter();
         let is_unknown = volumes.any(|it| sector_sizes(job, site, it.number, survey).is_empty());
         if is_unknown && job.new_sites().count() > 0 {

@@ -71,6 +71,7 @@ impl Problem {
     fn host_needed_by_recover<'a>(&'a self, on: &'a DomuOnHost<'_>) -> Option<&'a HostName> {
         match self {
             Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
+            Problem::RehomedWhileAway { former, .. } => Some(former),
             Problem::MayRunTwice(peer) | Problem::ProbablyRunningTwice(peer) => peer.host.as_ref(),
             Problem::StandAloneAfterMigration => Some(&on.state_entry?.host),
             Problem::StandAlone => match (on.state_entry, on.table_hosts) {

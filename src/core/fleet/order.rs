@@ -39,7 +39,7 @@ impl Problem {
             | Problem::MissedStart { .. }
             | Problem::DamagedStopMark(..)
             | Problem::RunningButKeptOff => Urgency::StopMark,
-            Problem::StartedElsewhere | Problem::RehomedWhileAway(_) => Urgency::AwayFromHome,
+            Problem::StartedElsewhere | Problem::RehomedWhileAway { .. } => Urgency::AwayFromHome,
             // These are critical even while the domU runs.
             _ if self.severity(Verdict::Running) == Severity::Critical => Urgency::DataInDanger,
             _ if self.needs_recover() => Urgency::UnfinishedMigration,

@@ -56,9 +56,11 @@ pub enum Problem {
     TwoHomes(HostName, HostName),
     /// Another guest has the same name.
     Namesake(Namesake),
-    /// The domU still counts as a visitor from the given host, but its only table entry is now
-    /// here, where it runs.
-    RehomedWhileAway(HostName),
+    /// The domU still counts as a visitor from its former home, but its only table entry has moved.
+    RehomedWhileAway {
+        former: HostName,
+        new: HostName,
+    },
     /// No domU, config or DRBD resource has this name.
     NotFound,
     Stopped,
@@ -335,6 +337,7 @@ impl Problem {
                 | Problem::RunsHereButRecordedOn(_)
                 | Problem::ReturnedHomeUnrecorded { .. }
                 | Problem::OutdatedEntry(_)
+                | Problem::RehomedWhileAway { .. }
                 | Problem::VisitorGone(_)
                 | Problem::LeftoverDomain(_)
                 | Problem::MigrateProcessKilled
@@ -373,7 +376,7 @@ impl Problem {
                     | Problem::TwoHomes(..)
                     | Problem::Namesake(_)
                     | Problem::StartedElsewhere
-                    | Problem::RehomedWhileAway(_)
+                    | Problem::RehomedWhileAway { .. }
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
@@ -430,9 +433,9 @@ impl DomuProblem {
             Problem::TwoHomes(one, other) => {
                 msg!("both {} and {} list it as their own", one, other)
             }
-            Problem::RehomedWhileAway(former) => msg!(
+            Problem::RehomedWhileAway { former, new } => msg!(
                 "its entry is now on {}, but it still counts as a visitor from {}",
-                self.host,
+                new,
                 former
             ),
             Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),

@@ -85,7 +85,7 @@ impl DomuProblem {
             ))],
             Problem::Namesake(_) => vec![Namesake::advice()],
             Problem::SecondDomain(_) => recover,
-            Problem::RehomedWhileAway(former_home) => self.advice_for_new_home(former_home),
+            Problem::RehomedWhileAway { .. } => recover,
             Problem::NotFound => vec![OwnCommand::Check.as_see()],
             Problem::NotRunningHere => vec![see_where],
             Problem::Stopped | Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
@@ -264,21 +264,6 @@ impl DomuProblem {
             // What could not be seen. The message has the reason.
             Problem::ReadError(_) | Problem::UnreadableConfig { .. } => vec![],
         }
-    }
-
-    /// The advice for a domU whose table entry was moved to the host that it is visiting. It counts
-    /// as a visitor there until it has returned to its former home once.
-    fn advice_for_new_home(&self, former_home: &HostName) -> Vec<Advice> {
-        let new_home = &self.host;
-        let reverse = OwnCommand::Reverse(&self.domu);
-        let end_visit = reverse.as_fix_if(msg!("{} is to be its home", new_home));
-        vec![
-            // The first `reverse` fetches the domU to its former home.
-            end_visit.on(former_home),
-            // The second is typed on the new home, and fetches it back.
-            Advice::Then(reverse.to_string()),
-            Advice::Do(msg!("Else move its entry back to {}.", former_home)),
-        ]
     }
 
     /// The advice for a domU whose disk is used by a domain with another name. That may well be the

@@ -1,32 +1,46 @@
-//! Detects that the operator has moved a domU's table entry to the host that the domU is visiting.
+//! Detects that the operator has moved the table entry of a domU that is away.
 //!
-//! That is how a domU gets a new home while it is away. The tables then name the new home, but the
-//! state files still name the former one.
+//! The tables then name the new home, but the state files still name the former one. `recover` ends
+//! that visit where the domU is.
 
-use super::Fleet;
 use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
+use super::{DomuOnHost, Fleet};
+use crate::core::host_facts::contact::Ability;
 use crate::core::placement::is_own_entry;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::names::DomuName;
 use crate::core::words::names::HostName;
 
-impl Domu<'_> {
-    /// Reports a domU whose table entry is now only on the host that it is visiting. By the state
-    /// files it would still be brought back to its former home.
+impl<'a> Domu<'a> {
+    /// Reports the first host that has to end the visit.
     pub(super) fn rehomed_while_away(&self) -> Option<DomuProblem> {
-        let current_host = self
+        let first = *self.hosts_with_obsolete_visit().first()?;
+        let problem = Problem::RehomedWhileAway {
+            former: first.home()?.clone(),
+            new: (*self.hosts_with_own_entry().first()?).clone(),
+        };
+        Some(self.problem_on(first, problem))
+    }
+
+    /// The hosts whose state files name a home that has given the domU's only entry to another.
+    /// That home comes last, because its `away` shows that it has not merely lost its files.
+    pub(crate) fn hosts_with_obsolete_visit(&self) -> Vec<&DomuOnHost<'a>> {
+        let mut hosts = Vec::from_iter(self.hosts.iter().filter(|it| it.state_entry.is_some()));
+        hosts.sort_by_key(|it| (it.is_home(), it.host));
+        let is_obsolete = |on: &&DomuOnHost<'a>| {
+            on.release.supports(Ability::Rehoming)
+                && on.state_entry.is_some_and(|it| !it.is_unfinished())
+                && on.home().is_some_and(|home| self.has_given_up_entry(home))
+        };
+        let is_away = self
             .current_host()
-            .filter(|on_host| on_host.has_own_entry())?;
-        let visit = current_host.state_entry?;
-        let former_home = visit.home_for(current_host.host);
-        if visit.state != MigrationState::Visiting
-            || self.hosts_with_own_entry().len() > 1
-            || !self.has_given_up_entry(former_home)
-        {
-            return None;
+            .is_some_and(|it| !it.has_state(MigrationState::Away));
+        if is_away && self.hosts_with_own_entry().len() == 1 && hosts.iter().all(is_obsolete) {
+            hosts
+        } else {
+            Vec::new()
         }
-        Some(self.problem_on(current_host, Problem::RehomedWhileAway(former_home.clone())))
     }
 
     /// Whether a host that has sent the domU away has no table entry for it any more. If that host

@@ -61,6 +61,8 @@ pub(crate) enum Ability {
     FailoverByHostName,
     /// Its inventory leaves out Xen's service domains.
     OmitsServiceDomains,
+    /// Its `recover` ends the visit of a domU whose table entry has moved.
+    Rehoming,
     /// It outdates its replicas for a host that shows that they have nothing newer.
     OutdatesByGeneration,
 }
@@ -119,7 +121,9 @@ impl Release {
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
             Ability::FailoverByHostName => Release::Current,
             Ability::FailoverResults | Ability::MorePassedCommands => Release::V0_6,
-            Ability::OmitsServiceDomains | Ability::OutdatesByGeneration => Release::Current,
+            Ability::Rehoming | Ability::OmitsServiceDomains | Ability::OutdatesByGeneration => {
+                Release::Current
+            }
         };
         self >= since
     }

@@ -121,11 +121,18 @@ impl Migration {
     ) -> Migration {
         // The state entry of a visitor. Its `host` is the one that the domU came from.
         let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
+        // A home whose `reverse` fails has the domU as away. So it is a visitor from then on, and
+        // starts at boot like one, although no migration has brought it.
+        let becomes_visitor = is_reverse
+            && !source.capabilities().is_keyless()
+            && !HostRecords::of(source).is_home()
+            && source.takeover().is_none();
+        let came_from = visit.map(|entry| &entry.host);
         Migration {
             transfer,
             is_reverse,
             home: home_in_migration(&HostRecords::of(source), to, None, is_reverse).cloned(),
-            came_from: visit.map(|entry| entry.host.clone()),
+            came_from: came_from.or(becomes_visitor.then_some(to)).cloned(),
             // The resources that the cleanup has to look after: those for which a live migration
             // allows two Primaries, or all that a cold move hands over.
             affected_resources: match transfer {

@@ -6,7 +6,8 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::drbd::Role;
-use crate::core::fleet::{EntryCorrection, Problem};
+use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
+use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::StateEntry;
 use crate::core::words::advice::Advice;
@@ -18,6 +19,7 @@ use crate::host::peers::signs_of_life::inspect_host;
 use crate::migration::replicas;
 use crate::migration::session::Session;
 use crate::msg;
+use crate::standby::send::sync_after_command;
 
 /// Like [`inspect_replicas`], but asks no host during an unfinished migration. Its state entry
 /// names the host that matters.
@@ -36,10 +38,12 @@ pub(super) fn inspect_replicas_unless_migrating(
 }
 
 /// The snapshots of the other hosts that have all of the domU's disks and answer. If there is only
-/// one such host, it is clear which one matters, and none is asked.
+/// one such host, it is clear which one matters, and it is asked only if the table entry may have
+/// moved.
 pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
-    if hosts.len() < 2 {
+    let records = HostRecords::of(here);
+    if hosts.len() < 2 && records.is_home() == records.has_own_entry() {
         return Vec::new();
     }
     replicas::inspect_on_hosts(context.system, here, &hosts)
@@ -80,6 +84,25 @@ pub(super) fn correct_state_entry(
         }
     }
     Ok(exit)
+}
+
+/// Ends the visit of a domU whose table entry has moved. Each of the `hosts` removes its own state
+/// entry, in their order, and has the next one go on.
+pub(super) fn end_obsolete_visit(session: Session<'_>, hosts: &[&DomuOnHost<'_>]) -> CommandResult {
+    let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
+    let is_our_turn = hosts[0].host.same_host(&us);
+    if is_our_turn {
+        let remove = Step::here(Action::RemoveStateEntry);
+        session.execute(&us, &[remove]).map_err(failed)?;
+        // The new home inherits the start at boot through the lists.
+        sync_after_command(context);
+    }
+    drop(session);
+    if let Some(next) = hosts.get(usize::from(is_our_turn)) {
+        return super::on_host(context, &us, &domu, next.host);
+    }
+    context.out(msg!("{} is no longer the home of {}.", us, domu));
+    Ok(Exit::Done)
 }
 
 /// Refuses if another domU runs on the disks. That happens when a domU was renamed: under its old

@@ -80,7 +80,7 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
 /// Finds the peer, and settles the migration with it. Apart from errors, such as the refusal if
 /// another domU has the disks, this ends in one of six ways:
 ///
-/// 1. The state entry names the wrong host, and is corrected.
+/// 1. The state entry names the wrong host or a former home, and is corrected.
 /// 2. No peer is known, so at most DRBD is reconnected.
 /// 3. The peer is dead, and the migration is ended without it.
 /// 4. The peer is *retired*: neither the table nor drbd.conf names it any more. The migration is
@@ -106,6 +106,10 @@ fn find_peer_and_settle(
     // has to be corrected.
     if let Some(correction) = domu_on_hosts.state_entry_correction() {
         return hosts::correct_state_entry(&mut session, &correction);
+    }
+    let with_obsolete_visit = domu_on_hosts.hosts_with_obsolete_visit();
+    if !with_obsolete_visit.is_empty() {
+        return hosts::end_obsolete_visit(session, &with_obsolete_visit);
     }
     let Some(peer) = domu_on_hosts.recovery_peer() else {
         return recover_without_peer(&mut session, &here, scope);

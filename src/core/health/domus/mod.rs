@@ -75,7 +75,7 @@ fn report_problems(
     for problem in on_all_hosts.problems() {
         let note = problem.note(us);
         match problem.problem {
-            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
+            Problem::TwoHomes(..) | Problem::RehomedWhileAway { .. } => {
                 findings.push(Finding::warning(domu, "table", note));
             }
             // The checks of a migration do not report this, as the domU can still leave.
