@@ -9,7 +9,8 @@ mod commands;
 
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
-    Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans, PlanLimits, Problem, RoomPlan,
+    Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind, Orphan, Orphans, PlanLimits,
+    Problem, RoomPlan,
 };
 use crate::core::standby::selection::SkipReason;
 use crate::core::words::advice::{self, Advice, Note};
@@ -82,7 +83,13 @@ impl<'a> MissingHosts<'a> {
     fn note_of_ssh_and_drbd(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         // The host has responded, or its name is mistyped, or there is no key to ask it with.
         if !no_answer.is_silence() {
-            return Note::new(no_answer.describe(), no_answer.advice_unless_silent());
+            let mut note = Note::new(no_answer.describe(), no_answer.advice_unless_silent());
+            // A host that has got its disks before its key has only DRBD to go by.
+            let is_lost = self.fleet.here.resource_connected_to(host).is_none();
+            if no_answer.kind == NoAnswerKind::NoKey && is_lost {
+                note.advice.extend(self.advice_if_dead(host));
+            }
+            return note;
         }
         let text = no_answer.in_one_line();
         // DRBD stays connected to a dead host until a ping times out, so the signs of life below
