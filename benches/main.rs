@@ -67,5 +67,8 @@ fn main() -> ExitCode {
             all_kept &= rows.iter().all(Row::is_kept);
         }
     }
+    if asked.is_empty() || asked.iter().any(|word| word == "death") {
+        println!("left out, because it needs root and a real cluster: tests/pacemaker/times");
+    }
     ExitCode::from(u8::from(!all_kept))
 }

@@ -11,30 +11,34 @@ two_networks
 boots_by_itself a b
 mirrored_domu web a b
 on b 'xen-migrate setup ALL --cluster --qdevice dom0-c --install'
-gives 0 'The cluster is running' "Xen's watchdog is used on"
+gives 0 'The cluster is running' "Xen's watchdog is used on" 'consensus: 2000' stonith-watchdog-timeout=32
 in_the_pair takes_the_printed_handlers
 pair_is_whole
 
-say "--- the switch is away for 90 s, and with it the qdevice"
-on c 'ip link set xenbr0 down; sleep 90; ip link set xenbr0 up'
-pair_is_whole
-writes_on a
+if [ "${REAL_ONLY_DEATHS:-}" = yes ]; then
+	writes_on a
+else
+	say "--- the switch is away for 90 s, and with it the qdevice"
+	on c 'ip link set xenbr0 down; sleep 90; ip link set xenbr0 up'
+	pair_is_whole
+	writes_on a
 
-say "--- DRBD's cable is away for 90 s"
-on b 'ip link set eth1 down; sleep 90'
-writes_on a
-on b 'ip link set eth1 up'
-pair_is_whole
+	say "--- DRBD's cable is away for 90 s"
+	on b 'ip link set eth1 down; sleep 90'
+	writes_on a
+	on b 'ip link set eth1 up'
+	pair_is_whole
 
-say "--- the qdevice is away"
-on c 'ip addr del 192.0.2.3/24 dev xenbr0; sleep 70'
-on b 'xen-migrate status --fleet'
-gives 0 qdevice
-writes_on a
-on c 'ip addr add 192.0.2.3/24 dev xenbr0'
-pair_is_whole
-came_up_on a
-writes_are_on a b
+	say "--- the qdevice is away"
+	on c 'ip addr del 192.0.2.3/24 dev xenbr0; sleep 70'
+	on b 'xen-migrate status --fleet'
+	gives 0 qdevice
+	writes_on a
+	on c 'ip addr add 192.0.2.3/24 dev xenbr0'
+	pair_is_whole
+	came_up_on a
+	writes_are_on a b
+fi
 
 say "--- the standby loses its power"
 outlives a b
