@@ -88,7 +88,7 @@ join_lab_and_cluster() {
 		UNPLUGGED='' ./cluster down
 		./cluster up || { echo "pacemaker: $name: no cluster" >&2 && exit 77; }
 	fi
-	while sleep 1 && [ -e "$AGENT" ]; do lab pass 3 >/dev/null 2>&1 & done &
+	while sleep 1 && [ -e "$AGENT" ]; do [ -e "$dir/hosts/still" ] || lab pass 3 >/dev/null 2>&1 & done &
 	real=$(cd "$dir/hosts/hosts" && echo *)
 	for node in $real; do options "$node" >"$dir/options-$node"; done
 }

@@ -8,6 +8,8 @@ bin=$ROOTS/$survivor/bin
 
 if [ $way = disks ]; then
 	disks=100
+	# So many disks make the lab slow, so its time passes only where that is needed.
+	touch "$dir/hosts/still"
 	more=$(seq -f 'r%g' 2 $disks)
 	for node in $NODES; do
 		for minor in $(seq 2 $disks); do
@@ -17,9 +19,11 @@ if [ $way = disks ]; then
 		# shellcheck disable=SC2086
 		for step in 'create-md --force' up; do lab run "$node" drbdadm $step $more >/dev/null 2>&1; done
 	done
+	lab pass 15 >/dev/null
+	for minor in $(seq 2 $disks); do lab run $a drbdsetup new-current-uuid --clear-bitmap "$minor"; done
 	# shellcheck disable=SC2086
-	lab run $a drbdadm primary --force $more
-	until_so "the replicas have caught up" has_no_resync
+	lab run $a drbdadm primary $more
+	has_no_resync || fail "not all disks are up to date"
 fi
 
 # The lab's ssh gives up at once. The real one takes three seconds for a dead host of its own network.
@@ -45,6 +49,7 @@ has_ended() {
 
 died=$(date +%s%3N)
 ./cluster kill $victim >/dev/null
+if [ $way = disks ]; then lab pass 15 >/dev/null; fi
 until_so "$domu goes on" has_ended
 fenced=$(fenced_at $survivor $victim)
 [ "$(sort -n "$ends" | head -n 1)" -gt "$fenced" ] || fail "$domu has gone on before the fence"
