@@ -7,7 +7,8 @@ use crate::core::fencing::{ClusterView, PeerInCluster, is_fence_expected};
 use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
-use crate::host::observe::{cluster_drbd, cluster_status};
+use crate::host::observe::cluster_status;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::signs_of_life;
 use crate::host::store::record::{Record, Rules};
 use crate::peer::RemoteHost;
@@ -29,7 +30,12 @@ pub(super) struct WatchResult {
 }
 
 /// Waits until the peer is fenced or responds, or no fence is expected any more.
-pub(super) fn join(context: Context<'_>, us: &HostName, peer: &HostName) -> WatchResult {
+pub(super) fn join(
+    context: Context<'_>,
+    us: &HostName,
+    peer: &HostName,
+    drbd: &DrbdState,
+) -> WatchResult {
     let system = context.system;
     let name = format!("fence-watch-{peer}");
     let record = Record::<WatchResult>::at(format!("/run/xen-migrate/{name}.json"), Rules::CACHE);
@@ -45,7 +51,7 @@ pub(super) fn join(context: Context<'_>, us: &HostName, peer: &HostName) -> Watc
             return result;
         }
         if !matches!(lock, Err(LockError::Held(_))) {
-            let mut result = watch(context, us, peer);
+            let mut result = watch(context, us, peer, drbd);
             result.number = earlier.wrapping_add(1);
             record.save_or_log(system, &result);
             return result;
@@ -56,7 +62,7 @@ pub(super) fn join(context: Context<'_>, us: &HostName, peer: &HostName) -> Watc
     }
 }
 
-fn watch(context: Context<'_>, us: &HostName, peer: &HostName) -> WatchResult {
+fn watch(context: Context<'_>, us: &HostName, peer: &HostName, drbd: &DrbdState) -> WatchResult {
     let system = context.system;
     let began_at = system.clock();
     let remote = RemoteHost::new(system, us, peer);
@@ -65,7 +71,7 @@ fn watch(context: Context<'_>, us: &HostName, peer: &HostName) -> WatchResult {
     loop {
         let cluster = cluster_status::view_of_host(system, peer);
         if cluster == ClusterView::Quorum(PeerInCluster::Down) {
-            result.noted = note_stalled_resources(system, us, peer);
+            result.noted = note_stalled_resources(system, us, peer, drbd);
         }
         if !is_fence_expected(cluster, system.clock().saturating_sub(began_at)) {
             return result;
@@ -89,8 +95,10 @@ fn note_stalled_resources(
     system: &dyn System,
     us: &HostName,
     peer: &HostName,
+    drbd: &DrbdState,
 ) -> Vec<ResourceName> {
-    let drbd = cluster_drbd::read(system, us);
+    // The guests are waiting, so drbd.conf is not read again.
+    let drbd = drbd.clone().with_current_replicas(system);
     let mut resources = Vec::new();
     for stall in stalls::find(&drbd) {
         if stall.lost_links.iter().any(|link| link.leads_only_to(peer)) {

@@ -186,7 +186,7 @@ fn inspect_and_outdate_peer(
     let is_up_to_date = replica.is_up_to_date();
     let mut watched_view = None;
     if is_primary && is_up_to_date && mem::take(&mut progress.may_watch) {
-        let result = fence_watch::join(context, us, &peer);
+        let result = fence_watch::join(context, us, &peer, &drbd);
         if !result.noted.contains(resource) {
             progress.is_peer_silent = result.is_peer_silent;
             return inspect_and_outdate_peer(context, us, resource, Some(&peer), progress);
