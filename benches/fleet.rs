@@ -288,6 +288,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         other_paths: vec![],
     };
     Inventory {
+        listed_domus: None,
+        lost_replicas: vec![],
         last_primaries: Default::default(),
         accepts_commands: false,
         notifier: None,

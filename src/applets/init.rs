@@ -14,7 +14,7 @@ use crate::core::right_host::future_home;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
+use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -45,10 +45,13 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
     // Ask the other hosts about all domUs too.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    let fleet = fleet::ask(system, here, &request, &[]);
+    let mut fleet = fleet::ask(system, here, &request, &[]);
+    restore::find_lost_replicas(system, &mut fleet);
+    if args.write {
+        restore::save_lost_replicas(system, &fleet).map_err(failed)?;
+    }
     let us = host_state.host.clone();
     let host_state = host_state.prefetch_for_many_domus(system);
-    let mut lines: Vec<String> = Vec::new();
     let restoration = restore::plan_restoration(system, &host_state, &fleet);
     for (domu, home) in &restoration.new_homes {
         context.err(msg!(
@@ -58,9 +61,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         ));
     }
     // Entries that this host has lost, and that its standbys still know, come first.
-    for (domu, lost) in &restoration.entries {
-        lines.push(table_line(domu, &lost.hosts, &lost.options.join(" ")));
-    }
+    let mut lines = restored_lines(&restoration);
     domus.retain(|domu| !restoration.entries.contains_key(domu));
     for domu in &domus {
         let Some(hosts) = hosts_for_new_entry(context, &host_state, &fleet, domu)? else {
@@ -69,7 +70,9 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         lines.push(table_line(domu, &hosts, NEW_ENTRY_OPTIONS));
     }
     let exit = restore_configs(context, args, &restoration)?;
-    warn_of_unrestored(context, &restoration);
+    for warning in unrestored(&restoration) {
+        context.err(warning);
+    }
     if lines.is_empty() {
         console.print_message(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(exit);
@@ -86,6 +89,49 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
     print_next_steps(context, &us);
     Ok(exit)
+}
+
+/// The part of `init --write` that `setup ALL` does on a blank host. Returns what to tell the
+/// operator. A table that has entries is left to `init`, and so are the records that go with it.
+pub(super) fn restore_if_blank(
+    context: Context<'_>,
+    fleet: &mut Fleet,
+) -> Result<Vec<Message>, Message> {
+    let system = context.system;
+    restore::find_lost_replicas(system, fleet);
+    if fleet.blank(&fleet.here).is_none() {
+        return Ok(Vec::new());
+    }
+    restore::save_lost_replicas(system, fleet)?;
+    let host_state = inspect_host(context)?.prefetch_for_many_domus(system);
+    let restoration = restore::plan_restoration(system, &host_state, fleet);
+    let lines = restored_lines(&restoration);
+    let mut notes = Vec::new();
+    if lines.is_empty() || host_state.table.is_missing_or_empty() {
+        // The own list comes last, so that the host stays blank if this is interrupted.
+        add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
+            .map_err(|why| msg!("{}: {}", migrate_tab::PATH, why))?;
+        if let Some(why) = restoration.write_configs(context)?.pop() {
+            return Err(why);
+        }
+        if !lines.is_empty() {
+            let domus = join(restoration.entries.keys(), ", ");
+            notes.push(msg!("has got back the records of its domUs: {}", domus));
+        }
+        notes.extend(unrestored(&restoration));
+    }
+    notes.extend(
+        fleet
+            .lost_replicas_note(&fleet.here, &[])
+            .map(|it| it.to_message()),
+    );
+    Ok(notes)
+}
+
+fn restored_lines(restoration: &Restoration) -> Vec<String> {
+    let entries = restoration.entries.iter();
+    let lines = entries.map(|(domu, lost)| table_line(domu, &lost.hosts, &lost.options.join(" ")));
+    lines.collect()
 }
 
 /// The domUs that may need an entry. It also prints which domains are left out, and why.
@@ -261,9 +307,10 @@ fn restore_configs(
 }
 
 /// Names the domUs whose entry or start at boot only the operator can restore.
-fn warn_of_unrestored(context: Context<'_>, restoration: &Restoration) {
+fn unrestored(restoration: &Restoration) -> Vec<Message> {
+    let mut warnings = Vec::new();
     for (domu, path) in &restoration.outside_boot_folder {
-        context.err(msg!(
+        warnings.push(msg!(
             "{} used to start at boot. For that, move {} into {}.",
             domu,
             path,
@@ -271,19 +318,20 @@ fn warn_of_unrestored(context: Context<'_>, restoration: &Restoration) {
         ));
     }
     for (domu, standby) in &restoration.unfetched_entries {
-        context.err(msg!(
+        warnings.push(msg!(
             "{} has the entry of {}, but it could not be fetched. Make sure that drbd.conf here has its disks, and try again.",
             standby,
             domu
         ));
     }
     for domu in &restoration.entries_without_list {
-        context.err(msg!(
+        warnings.push(msg!(
             "No standby knows whether {} started at boot. For that, put its config into {}.",
             domu,
             BOOT_FOLDER
         ));
     }
+    warnings
 }
 
 fn table_line(domu: &DomuName, hosts: &[HostName], options: &str) -> String {

@@ -459,6 +459,12 @@ pub struct SetupArgs {
     /// Put the line into authorized_keys on the peer, over root's own ssh
     #[arg(long)]
     pub install: bool,
+    /// With ALL: also these hosts, which share no disk with the fleet yet
+    #[arg(long, value_name = "HOST", value_parser = host, value_delimiter = ',')]
+    pub add: Vec<HostName>,
+    /// With ALL: go without this host, which is down; may be repeated
+    #[arg(long, value_name = "HOST", value_parser = host, conflicts_with_all = ["print", "cluster", "no_cluster"], hide_short_help = true)]
+    pub except: Vec<HostName>,
     /// With ALL: create the keys, and only print each host's lines for authorized_keys
     #[arg(long, conflicts_with_all = ["install", "cluster", "no_cluster"], hide_short_help = true)]
     pub print: bool,

@@ -141,6 +141,7 @@ fn ask_hosts_and_plan(
     let name = &snapshot.domu;
     let mut fleet = ask_hosts(context, gate, snapshot, &local, job)?;
     fleet.take_for_probed(&job.silent);
+    add_blank_hosts_left_behind(context.system, gate, &mut fleet);
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
     // ends then, because even a witness that fails to answer counts as asked.
     loop {
@@ -164,6 +165,23 @@ fn ask_hosts_and_plan(
             }
             FailoverDecision::AskWitnesses(dead) => {
                 fleet::ask_witnesses(context.system, &mut fleet, &dead);
+            }
+        }
+    }
+}
+
+/// Adds to the snapshot of this host which of its disks are ahead of the blank hosts.
+fn add_blank_hosts_left_behind(system: &dyn System, gate: &StartCheck<'_>, fleet: &mut Fleet) {
+    let drbd = &gate.host_state.drbd;
+    for there in fleet.others.iter().flat_map(|other| &other.answer) {
+        for here in &mut fleet.here.snapshots {
+            for name in &there.lost_replicas {
+                if here.any_replica(name).is_some()
+                    && drbd.bitmap_uuids(system, name, &there.host).is_some()
+                {
+                    here.ahead_of_absent_hosts
+                        .push((name.clone(), there.host.clone()));
+                }
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
-use crate::host::store::{domu_lists, history};
+use crate::host::store::history;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 
@@ -23,11 +23,10 @@ pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> O
         .typed_command
         .filter(|typed| typed.domus.contains(domu))?;
     let fleet = ask_all(context, &typed.domus).ok()?;
-    let own_list = domu_lists::read_own(context.system).list;
     // This host may be the right one, and have lost the domU's entry in its table. That would not
     // explain why a failover fails, which needs no entry.
     if typed.intent != CommandIntent::Failover
-        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu, Some(&own_list))
+        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu)
     {
         return Some(note);
     }

@@ -19,6 +19,7 @@ use crate::host::old_copies;
 use crate::host::peers::{Peers, roles};
 use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
+use crate::peer::ssh;
 use crate::system::System;
 
 /// Takes the records that a peer has `told`, and then corrects that of this host.
@@ -52,9 +53,14 @@ pub(crate) fn remember_this_host(
 }
 
 /// The records travel with the lists, and those along DRBD's connections. So this asks each peer that
-/// DRBD has lost, and the peers of each host that gives no answer. Returns the lost peers' answers.
+/// DRBD has lost, the members to which no disks lead, and the peers of each host that gives no answer.
+/// Returns the lost peers' answers.
 pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState) -> Vec<Inventory> {
     let (us, drbd) = (&host_state.host, &host_state.drbd);
+    // A host without disks sends no list, with which it would correct its own record.
+    if drbd.conf.resources.is_empty() {
+        remember_this_host(system, host_state, &RememberedFleet::default());
+    }
     let remembered = remembered_fleet::read(system);
     let is_absent = |host: &HostName| {
         let mut replicas = drbd.replicas.iter();
@@ -67,6 +73,8 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     let mut next: Vec<HostName> = senders.filter(|host| is_absent(host)).cloned().collect();
     let mut known = inventory::peers(host_state);
     known.push(us.clone());
+    next.extend_from_slice(remembered.distant_members(us));
+    known.extend_from_slice(&next);
 
     let mut peers = Peers::new(system, us);
     let declared = dead_hosts::read(system);
@@ -99,6 +107,7 @@ pub(super) fn other_hosts(system: &dyn System, here: &Inventory) -> Vec<HostName
     if here.read_errors.is_empty() {
         SeenHost::of(here).note_in(&mut remembered);
     }
+    remembered.note_members(&here.host, ssh::fleet_members(system));
     remembered.other_hosts(&here.host)
 }
 

@@ -119,11 +119,9 @@ impl<'a> WantedStart<'a> {
 
         let drbd = &host_state.drbd;
         let declarations = self.dead_host_declarations(system, host_state, answers);
-        let dead_peers = drbd.dead_peers(
-            system,
-            &declarations,
-            &all_resources_of(&self.planned.disks),
-        );
+        let resources = all_resources_of(&self.planned.disks);
+        let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
+        dead_peers.extend(drbd.blank_peers(system, &answers.snapshots, &resources));
 
         // The gate refuses a domU that has a domain here. The next two searches are skipped then.
         let domains = domains_of_domu(host_state, domu);

@@ -173,6 +173,9 @@ impl RemoteHost<'_> {
             return Err(self.invalid(resource.as_str()));
         };
         let there = self.inspect(&domu, std::slice::from_ref(resource))?;
+        if there.lost_replicas.contains(resource) {
+            return Ok(DataState::Inconsistent);
+        }
         match there.replica(resource) {
             Some(snapshot) => Ok(data_state(
                 &snapshot.replica,

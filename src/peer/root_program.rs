@@ -6,7 +6,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, unique};
 use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
-use crate::peer::ssh::SshFailure;
+use crate::peer::ssh::{SshFailure, changed_host_key_advice};
 use crate::system::{Call, CallError, Console, Input, Output, System, shortened};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -56,6 +56,12 @@ pub(crate) fn first_step<'a>(
             if login.log_in_at_terminal() {
                 output = system.run(&step_call(&login, &program, step));
             }
+        }
+        if let Ok(Output { stderr, .. }) = &output
+            && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
+        {
+            let advice = changed_host_key_advice(system, host, stderr);
+            return Err(msg!("its ssh host key has changed\n  {}", advice));
         }
         if !output.as_ref().is_ok_and(|it| it.code() == Some(NOT_FOUND)) {
             return Ok(FirstContact {

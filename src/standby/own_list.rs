@@ -65,10 +65,26 @@ pub(crate) fn build(
         };
         if let Some(mut listed) = derive_record(before, &facts) {
             listed.home = other_home(system, host_state, &domu, &facts.placement);
-            list.domus.insert(domu, listed);
+            if before.is_some() || !has_come_to_blank_home(system, host_state, &domu, &listed) {
+                list.domus.insert(domu, listed);
+            }
         }
     }
     Ok((list, texts))
+}
+
+/// Whether another host has kept the domU for this one, which has neither its entry nor a config of
+/// its own. Such a record would replace the one from which the standbys can give them back.
+fn has_come_to_blank_home(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+    listed: &ListedDomu,
+) -> bool {
+    let lists = host_state.received_lists(system).values();
+    let mut homes = lists.filter_map(|list| list.domus.get(domu)?.home.as_ref());
+    let is_unclaimed = listed.entry.is_none() && listed.config.is_none() && listed.home.is_none();
+    is_unclaimed && homes.any(|home| home.same_host(&host_state.host))
 }
 
 /// Every domU that was listed before, has a config, or has a domain.

@@ -176,6 +176,13 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
             }
             if !no_answer.is_silence() {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other")));
+            } else if fleet
+                .here
+                .remembered
+                .distant_members(&fleet.here.host)
+                .contains(host)
+            {
+                advice.push(OwnCommand::SetupAll.as_fix_if(msg!("it is to go")));
             }
             report.add(host, Note::new(no_answer.describe(), advice));
         }
@@ -240,9 +247,10 @@ pub(super) fn problems<'a>(
             continue;
         }
         report.add_read_errors(host, &inventory.read_errors);
-        // The host's current list of domUs is not at hand, so this goes by the other hosts' files.
-        let current_list = None;
-        let lost_entries = fleet.lost_entries_problem(inventory, current_list);
+        if let Some(note) = fleet.lost_replicas_note(inventory, domus) {
+            report.add(host, note);
+        }
+        let lost_entries = fleet.lost_entries_problem(inventory);
         // The host of an old copy knows best what is on it.
         let own = inventory.problems_among(&fleet.inventories(), |record| {
             let there = fleet

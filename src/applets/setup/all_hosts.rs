@@ -12,12 +12,14 @@ use super::steps::{self, SetupStep, StepReport};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::config::migrate_tab;
 use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, has_host, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
+use crate::host::store::remembered_fleet;
 use crate::migration;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
@@ -47,8 +49,10 @@ pub(super) struct FoundHost<'a> {
 pub(super) struct FleetSetup<'a> {
     pub context: Context<'a>,
     hosts: Vec<FoundHost<'a>>,
-    /// The hosts that have given up replicas, and that were not found.
+    /// The hosts that have given up replicas, and that no host names any more.
     pub former_hosts: Vec<HostName>,
+    /// The other members that no host names, that do not answer, and whose domUs nobody misses.
+    pub lost_members: Vec<HostName>,
     pub has_problems: bool,
 }
 
@@ -57,25 +61,22 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         .system
         .lock("setup", "xen-migrate setup ALL")
         .map_err(failed)?;
-    let mut setup = FleetSetup::find(context, args.program.as_ref(), &[])?;
+    let mut setup = FleetSetup::find(context, args.program.as_ref(), &args.add, &args.except)?;
     if setup.hosts.len() == 1 {
-        let text = if setup.has_problems {
-            msg!("No other host could be set up. No changes made.")
-        } else {
-            msg!(
-                "Neither drbd.conf nor {} names another host.",
-                migrate_tab::PATH
-            )
-        };
-        let exit = if setup.has_problems {
-            Exit::Unreachable
-        } else {
-            Exit::Usage
-        };
-        return Err(Failure::new(exit, text));
+        if setup.has_problems || !setup.lost_members.is_empty() {
+            let text = msg!("No other host could be set up. No changes made.");
+            return Err(Failure::new(Exit::Unreachable, text));
+        }
+        let text = msg!(
+            "Neither drbd.conf nor {} names another host. Name them: {}",
+            migrate_tab::PATH,
+            Message::command(format!("{} --add HOST,HOST", OwnCommand::SetupAll))
+        );
+        return Err(Failure::new(Exit::Usage, text));
     }
 
     if args.print {
+        setup.has_problems |= !setup.lost_members.is_empty();
         return Ok(setup.print_lines(&args.key_type));
     }
     let names = join(setup.hosts.iter().map(|found| &found.host), ", ");
@@ -86,15 +87,23 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     context.out(msg!(
         "With these keys (migrate2 --fleet), root on each host may start, stop, migrate and fail over the domUs of all others."
     ));
-    let mut retirement = Retirement::agree(&setup, args);
+    let mut retirement = Retirement::agree(&mut setup, args);
+    setup.has_problems |= setup
+        .lost_members
+        .iter()
+        .any(|it| !retirement.hosts.contains(it));
     if args.cluster {
         return cluster::set_up(&mut setup, args, &mut retirement);
     }
-    let install = OwnCommand::SetupAll;
+    let install = format!(
+        "{}{}",
+        OwnCommand::SetupAllExcept(&args.except),
+        added_hosts(args)
+    );
     if !args.install {
         context.out(msg!(
             "No changes made. To install them: {}",
-            Message::command(install.to_string())
+            Message::command(install)
         ));
         return Ok(if setup.has_problems {
             Exit::Unreachable
@@ -107,23 +116,37 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     retirement.drop_keys(&mut setup);
     if setup.has_problems {
         context.err(msg!("Not all hosts are connected."));
-        context.err(install.as_fix_if(msg!("that is corrected")).to_message());
+        context.err(Advice::If(msg!("that is corrected"), install).to_message());
         return Ok(Exit::PartlyFailed);
     }
-    context.out(msg!("Every host is connected to every other."));
+    if args.except.is_empty() {
+        context.out(msg!("Every host is connected to every other."));
+    } else {
+        context.out(msg!(
+            "When {} is back: {}",
+            join(&args.except, ", "),
+            OwnCommand::SetupAll
+        ));
+    }
     Ok(Exit::Done)
+}
+
+/// The option `--add` as it was given, for a command to repeat.
+pub(super) fn added_hosts(args: &SetupArgs) -> String {
+    join(args.add.iter().map(|host| format!(" --add {host}")), "")
 }
 
 impl<'a> FleetSetup<'a> {
     /// `program`: where `xen-migrate` is on all hosts, if that was said. `also`: hosts that no
-    /// other need name.
+    /// other need name. `except`: hosts that are not asked.
     pub(super) fn find(
         context: Context<'a>,
         program: Option<&String>,
         also: &[HostName],
+        except: &[HostName],
     ) -> CommandResult<Self> {
         let mut setup = FleetSetup::without_hosts(context);
-        setup.find_hosts(program, also)?;
+        setup.find_hosts(program, also, except)?;
         Ok(setup)
     }
 
@@ -132,6 +155,7 @@ impl<'a> FleetSetup<'a> {
             context,
             hosts: Vec::new(),
             former_hosts: Vec::new(),
+            lost_members: Vec::new(),
             has_problems: false,
         }
     }
@@ -153,8 +177,13 @@ impl<'a> FleetSetup<'a> {
         &self.hosts[0].program
     }
 
-    /// Asks this host for its peers, then those for theirs, and so on.
-    fn find_hosts(&mut self, program: Option<&String>, also: &[HostName]) -> CommandResult<()> {
+    /// Asks this host for its peers and the members of its fleet, then those for theirs, and so on.
+    fn find_hosts(
+        &mut self,
+        program: Option<&String>,
+        also: &[HostName],
+        except: &[HostName],
+    ) -> CommandResult<()> {
         let us = hostname::host(self.context.system)?;
         let report = steps::perform(self.context, &SetupStep::Describe);
         self.print_problems(&us, &report);
@@ -167,12 +196,19 @@ impl<'a> FleetSetup<'a> {
 
         let (mut names, mut former) = (report.peers, report.former_hosts);
         names.extend_from_slice(also);
-        let mut tried: Vec<HostName> = Vec::new();
-        let mut next = 0;
-        while let Some(name) = names.get(next).filter(|_| tried.len() < MAX_HOSTS).cloned() {
-            next += 1;
+        let mut members = report.members;
+        let (mut seen, mut failures) = (Vec::new(), Vec::new());
+        let mut tried = except.to_vec();
+        // The members come last: the name in a key may be one that only its own host uses.
+        while let Some(name) = names
+            .iter()
+            .chain(&members)
+            .find(|it| !seen.contains(*it))
+            .cloned()
+        {
+            seen.push(name.clone());
             migration::fail_if_cancelled(self.context)?;
-            if self.add_name(&name, &name) || has_host(&tried, &name) {
+            if self.add_name(&name, &name) || has_host(&tried, &name) || tried.len() >= MAX_HOSTS {
                 continue;
             }
             tried.push(name.clone());
@@ -181,15 +217,50 @@ impl<'a> FleetSetup<'a> {
                     self.print_problems(&name, &report);
                     self.hosts.push(found);
                     names = unique([names, report.peers].concat());
+                    members = unique([members, report.members].concat());
                     former.extend(report.former_hosts);
                 }
                 Ok(_) => {}
-                Err(why) => self.print_problem(&name, why),
+                Err(why) => failures.push((name, why)),
             }
         }
-        former.retain(|host| !has_host(&names, host) && !has_host(&self.host_names(), host));
+        let mut in_use = names.clone();
+        for found in &self.hosts {
+            if found.login.is_none() || found.names.iter().any(|it| has_host(&names, it)) {
+                in_use.push(found.host.clone());
+            }
+        }
+        former.retain(|host| !has_host(&in_use, host));
+        self.hosts.retain(|found| !has_host(&former, &found.host));
+        for (host, why) in failures {
+            if has_host(&names, &host) {
+                self.print_problem(&host, why);
+            } else if !has_host(&former, &host) && !has_host(&self.host_names(), &host) {
+                self.note_lost_member(host, why);
+            }
+        }
         self.former_hosts = unique(former);
         Ok(())
+    }
+
+    /// A member that no host names may be retired, unless that would end the alarm for its domUs.
+    fn note_lost_member(&mut self, host: HostName, why: Message) {
+        let (remembered, found) = (
+            remembered_fleet::read(self.context.system),
+            self.host_names(),
+        );
+        let is_elsewhere = |domu| {
+            remembered
+                .hosts_with(domu)
+                .iter()
+                .any(|it| has_host(&found, it))
+        };
+        if remembered.domus_wanted_on(&host).iter().all(is_elsewhere) {
+            self.context.err(msg!("{}: {}", host, why));
+            self.lost_members.push(host);
+        } else {
+            self.print_problem(&host, why);
+        }
     }
 
     /// Notes a further name of a host. Returns false if that host has not been found yet.
@@ -392,6 +463,11 @@ impl<'a> FleetSetup<'a> {
                 None => steps::perform(context, &step_for(found)),
             });
         }
+        for (found, report) in self.hosts.iter().zip(&reports) {
+            for note in &report.notes {
+                context.out(msg!("{}: {}", found.host, note));
+            }
+        }
         reports
     }
 
@@ -400,6 +476,7 @@ impl<'a> FleetSetup<'a> {
         let mut alone = FleetSetup {
             hosts: vec![self.hosts.remove(position)],
             former_hosts: Vec::new(),
+            lost_members: Vec::new(),
             ..*self
         };
         let report = alone.on_each_host(|_| step()).remove(0);

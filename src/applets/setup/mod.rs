@@ -72,6 +72,9 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         (HostArgument::Host(_), _) if args.print => {
             Err(Failure::new(Exit::Usage, msg!("--print goes with ALL")))
         }
+        (HostArgument::Host(_), _) if !args.add.is_empty() || !args.except.is_empty() => Err(
+            Failure::new(Exit::Usage, msg!("--add and --except go with ALL")),
+        ),
         (HostArgument::Host(new), Some(old)) => rename::run(context, HostRename { old, new }),
         (HostArgument::Host(host), None) => {
             let args = PeerSetup {

@@ -1,5 +1,6 @@
-//! Drops a *retired* host in `setup ALL`: `disk move` has taken its replicas, and no drbd.conf and
-//! no table names it any more. That needs the operator's consent, since the machine may come back.
+//! Drops a *retired* host in `setup ALL`: no drbd.conf and no table names it any more, and either
+//! `disk move` has taken its replicas, or it does not answer. That needs the operator's consent, since
+//! the machine may come back. Until then it is a member of the fleet.
 
 use super::all_hosts::FleetSetup;
 use super::cluster::steps::ClusterStep;
@@ -26,17 +27,17 @@ pub(super) struct Retirement<'a> {
 
 impl<'a> Retirement<'a> {
     /// Names the retired hosts, and with `--install` asks about each. Changes nothing.
-    pub(super) fn agree(setup: &FleetSetup<'a>, args: &SetupArgs) -> Retirement<'a> {
+    pub(super) fn agree(setup: &mut FleetSetup<'a>, args: &SetupArgs) -> Retirement<'a> {
         let context = setup.context;
         let mut retirement = Retirement {
             hosts: Vec::new(),
             reached: FleetSetup::without_hosts(context),
         };
         // A host that was missed may still name it.
-        if setup.has_problems {
+        if setup.has_problems || !args.except.is_empty() {
             return retirement;
         }
-        for host in &setup.former_hosts {
+        for host in &[setup.former_hosts.clone(), setup.lost_members.clone()].concat() {
             let answer = setup.describe(host, args.program.as_ref()).ok();
             let fleet = setup.host_names();
             let peers = answer.as_ref().map_or(&[][..], |(_, report)| &report.peers);
@@ -60,10 +61,14 @@ impl<'a> Retirement<'a> {
                 ));
                 continue;
             }
-            context.out(msg!(
-                "{} is retired: its replicas have moved, and no host names it any more.",
-                host
-            ));
+            context.out(if setup.lost_members.contains(host) {
+                msg!("{} does not answer, and no host names it any more.", host)
+            } else {
+                msg!(
+                    "{} is retired: its replicas have moved, and no host names it any more.",
+                    host
+                )
+            });
             let question = msg!("Drop its keys, and take it out of the fleet? [y/N]");
             if args.install && (args.yes || context.console.confirm(&question) == Some(true)) {
                 retirement.hosts.push(host.clone());
@@ -75,6 +80,13 @@ impl<'a> Retirement<'a> {
                     "It keeps its keys. To drop them, add: {}",
                     if args.install { "--yes" } else { "--install" }
                 ));
+                // A new host must know it too. The cluster's plan is for the hosts without it.
+                if let Some((found, report)) = answer
+                    && !args.cluster
+                    && report.members.iter().any(|it| has_host(&fleet, it))
+                {
+                    setup.add_host(found);
+                }
             }
         }
         retirement

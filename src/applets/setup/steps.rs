@@ -3,6 +3,7 @@
 
 use super::cluster;
 use super::cluster::steps::ClusterStep;
+use crate::applets::init;
 use crate::cli::common::BadValue;
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
@@ -55,7 +56,7 @@ pub(super) enum SetupStep {
         program: String,
         hosts: Vec<AdmittedHost>,
     },
-    /// Try these hosts, and send the lists.
+    /// Try these hosts, get back from them what a blank host has lost, and send the lists.
     Test(Vec<HostName>),
     /// The same for a host that has reported `denied_by`, after its lines were mended. Only this
     /// step looks into a denial, because sshd locks out a host that keeps failing.
@@ -77,6 +78,8 @@ impl RootStep for SetupStep {
 pub(super) struct StepReport {
     pub host: Option<HostName>,
     pub peers: Vec<HostName>,
+    /// The hosts whose keys `setup ALL` has installed here.
+    pub members: Vec<HostName>,
     /// The hosts from which `disk move` has taken a replica, and that were not dropped.
     pub former_hosts: Vec<HostName>,
     pub public_key: String,
@@ -88,6 +91,8 @@ pub(super) struct StepReport {
     pub cluster: Option<MemberFacts>,
     pub guests: Vec<Guest>,
     pub certificate_request: Vec<u8>,
+    /// What the operator is told besides.
+    pub notes: Vec<Message>,
     /// What could not be done.
     pub problems: Vec<Message>,
 }
@@ -117,6 +122,16 @@ fn try_step(
     let system = context.system;
     let us = hostname::host(system)?;
     report.host = Some(us.clone());
+    // Every host would say which files it has created.
+    let quiet = Verbosity {
+        verbose: false,
+        quiet: true,
+    };
+    let console = &VerbosityFilter {
+        console: context.console,
+        verbosity: quiet,
+    };
+    let context = Context { console, ..context };
     match step {
         SetupStep::Describe => describe(system, &us, report),
         SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report),
@@ -158,6 +173,7 @@ fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Resu
     for entry in migrate_tab::read(system)?.entries {
         report.peers.extend(entry.hosts);
     }
+    report.members = ssh::fleet_members(system);
     report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
     Ok(())
@@ -172,16 +188,7 @@ fn prepare(
 ) -> Result<(), Message> {
     let system = context.system;
     status_file::ensure_duplicate(system)?;
-    // Every host would say that it has created its key.
-    let quiet = Verbosity {
-        verbose: false,
-        quiet: true,
-    };
-    let console = &VerbosityFilter {
-        console: context.console,
-        verbosity: quiet,
-    };
-    let public_key = key::ensure_public_key(Context { console, ..context }, us, key_type);
+    let public_key = key::ensure_public_key(context, us, key_type);
     report.public_key = public_key.map_err(|failure| failure.text())?;
     report.host_keys = host_keys::own(system);
     for host in hosts {
@@ -237,7 +244,7 @@ fn test(
 ) -> Result<(), Message> {
     let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    let fleet = fleet::ask(context.system, here, &request, hosts);
+    let mut fleet = fleet::ask(context.system, here, &request, hosts);
     report.denied_by = fleet.hosts_that_deny_the_key();
     for host in hosts {
         if let Some(no_answer) = fleet.no_answer(host) {
@@ -254,6 +261,7 @@ fn test(
                 .push(msg!("{} accepts no commands from it", host));
         }
     }
+    report.notes = init::restore_if_blank(context, &mut fleet)?;
     standby::send::sync_after_command(context);
     Ok(())
 }

@@ -92,8 +92,7 @@ fn lost_entry_at_home(fleet: &Fleet, domu: &Domu<'_>) -> Option<Note> {
     if has_entry {
         return None;
     }
-    let home_list = None;
-    fleet.lost_entry_note(home, &domu.name, home_list)
+    fleet.lost_entry_note(home, &domu.name)
 }
 
 /// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.

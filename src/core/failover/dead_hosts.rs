@@ -14,6 +14,7 @@
 //! [`DeadHosts::check_no_sign_of_life`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
 //! what the other hosts can reach.
 
+use super::disks::is_failover_by_name;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
 use crate::core::drbd::ResourceConfig;
@@ -115,11 +116,31 @@ impl<'a> DeadHosts<'a> {
         for disk in &self.forced_disks {
             // The first of the hosts is this one.
             let others = &self.facts.domu.hosts[1..];
-            if let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) {
-                return Err(cut_off_refusal(self.facts.fleet, disk, there));
+            for there in others.iter().filter(|there| is_cut_off(disk, there)) {
+                if !self.may_go_without_blank_host(disk.name(), there.host) {
+                    return Err(cut_off_refusal(self.facts.fleet, disk, there));
+                }
             }
         }
         Ok(())
+    }
+
+    /// Whether the host has lost its replica, and either the disk here has gone on without that, or
+    /// the operator has named the domU. Nobody has called that host dead, so its last writes count.
+    fn may_go_without_blank_host(&self, name: &ResourceName, host: &HostName) -> bool {
+        let (there, here) = (self.facts.fleet.inventory_of(host), self.facts.domu.here());
+        let mut ahead_of = here
+            .snapshot
+            .into_iter()
+            .flat_map(|it| &it.ahead_of_absent_hosts);
+        let is_ahead = ahead_of.any(|(resource, absent)| resource == name && absent == host);
+        let is_named = self
+            .facts
+            .local
+            .permit
+            .as_ref()
+            .is_ok_and(is_failover_by_name);
+        there.is_some_and(|it| it.lost_replicas.contains(name)) && (is_ahead || is_named)
     }
 
     /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or

@@ -52,7 +52,7 @@ pub(super) fn permit<'a>(
 }
 
 /// Whether this is `failover DOMU`, which needs no further consent to older data.
-fn is_failover_by_name(permit: &Permit) -> bool {
+pub(super) fn is_failover_by_name(permit: &Permit) -> bool {
     permit.cause() == StartCause::Failover
 }
 

@@ -131,7 +131,13 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     warnings.extend(disks::check_missed_writes(facts.domu, &permit)?);
     warnings.extend(disks::data_loss_warnings(here, facts.local));
     if !dead_peer_resources.is_empty() {
-        for host in &dead_hosts {
+        let mut blank = facts.fleet.inventories();
+        blank.retain(|it| {
+            dead_peer_resources
+                .iter()
+                .any(|name| it.lost_replicas.contains(name))
+        });
+        for host in dead_hosts.iter().chain(blank.iter().map(|it| &it.host)) {
             warnings.push(msg!(
                 "Writes made on {} after the link was lost will be lost.",
                 host

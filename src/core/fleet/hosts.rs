@@ -71,6 +71,8 @@ pub enum NoAnswerKind {
     Mistyped,
     /// Something has responded: it gave an error, or is another host.
     Responded,
+    /// A machine with another host key has responded. That ends no declaration of death.
+    OtherMachine,
     /// Its sshd has denied the migration key.
     KeyDenied,
     /// The host was not contacted, because this host has no migration key.
@@ -423,7 +425,10 @@ impl NoAnswer {
     }
 
     pub(crate) fn has_responded(&self) -> bool {
-        matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::KeyDenied)
+        matches!(
+            self.kind,
+            NoAnswerKind::Responded | NoAnswerKind::OtherMachine | NoAnswerKind::KeyDenied
+        )
     }
 
     pub(crate) fn in_one_line(&self) -> String {
@@ -466,6 +471,19 @@ impl fmt::Display for NoAnswer {
         match &self.advice {
             Some(advice) => write!(f, "; {}", advice.to_message().english()),
             None => Ok(()),
+        }
+    }
+}
+
+/// Leaves the silent hosts out of an advised `setup ALL`, which they would make fail.
+pub(crate) fn leave_silent_hosts_out_of_setup(answers: &mut [HostAnswer]) {
+    let is_silent = |asked: &&HostAnswer| asked.answer.as_ref().is_err_and(NoAnswer::is_silence);
+    let silent = Vec::from_iter(answers.iter().filter(is_silent).map(|it| it.host.clone()));
+    for asked in answers {
+        if let Err(no_answer) = &mut asked.answer
+            && no_answer.advice == Some(OwnCommand::SetupAll.as_fix())
+        {
+            no_answer.advice = Some(OwnCommand::SetupAllExcept(&silent).as_fix());
         }
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! Throughout, `home` is the host that is examined. Two kinds of list of domUs are compared:
 //!
-//! * The *own list* of `home` (`own_list`) is the one that it keeps now. The caller can have it
-//!   only if it runs on `home`.
+//! * The *own list* of `home` is the one that it keeps now. Its inventory has the names in it
+//!   (`listed_domus`), unless it has an older release.
 //! * A *received list* is one that a host has stored from another. What the others have received
 //!   from `home` still has the domUs from before the loss.
 //!
@@ -36,22 +36,14 @@ use std::collections::BTreeSet;
 
 impl Fleet {
     /// The problem that `home` has lost entries, or else that it has lost boot configs.
-    pub(crate) fn lost_entries_problem(
-        &self,
-        home: &Inventory,
-        own_list: Option<&DomuList>,
-    ) -> Option<HostProblem> {
+    pub(crate) fn lost_entries_problem(&self, home: &Inventory) -> Option<HostProblem> {
         // If the host already reports that `init` has to restore its files, that is not repeated.
         if home.problems.iter().any(HostProblem::is_fixed_by_init) {
             return None;
         }
-        let lost = self.domus_with_lost_entry(home, own_list);
+        let lost = self.domus_with_lost_entry(home);
         if lost.is_empty() {
-            // Lost boot configs can be recognised only with the own list.
-            let own_list = own_list?;
-            return problem_of_lost_starts_at_boot(
-                &self.domus_with_lost_boot_config(home, own_list),
-            );
+            return problem_of_lost_starts_at_boot(&self.domus_with_lost_boot_config(home));
         }
         let what = msg!(
             "no longer has the entries of its domUs: {}",
@@ -62,15 +54,10 @@ impl Fleet {
 
     /// The note that `home_name` has lost its entry of this domU, if it has. That explains why a
     /// command about the domU fails.
-    pub(crate) fn lost_entry_note(
-        &self,
-        home_name: &HostName,
-        domu: &DomuName,
-        own_list: Option<&DomuList>,
-    ) -> Option<Note> {
+    pub(crate) fn lost_entry_note(&self, home_name: &HostName, domu: &DomuName) -> Option<Note> {
         let mut inventories = self.inventories().into_iter();
         let home = inventories.find(|inventory| inventory.host.same_host(home_name))?;
-        if !self.domus_with_lost_entry(home, own_list).contains(domu) {
+        if !self.domus_with_lost_entry(home).contains(domu) {
             return None;
         }
         let what = msg!("{} has lost its entry of {}.", home.host, domu);
@@ -80,12 +67,11 @@ impl Fleet {
 
     /// The domUs that belong to `home` according to the files of other hosts, and that no table
     /// has.
-    fn domus_with_lost_entry<'a>(
+    pub(super) fn domus_with_lost_entry<'a>(
         &'a self,
         home: &'a Inventory,
-        own_list: Option<&DomuList>,
     ) -> BTreeSet<&'a DomuName> {
-        let mut lost = match own_list {
+        let mut lost = match &home.listed_domus {
             Some(own_list) => self.candidates_by_own_list(home, own_list),
             None => self.candidates_without_own_list(&home.host),
         };
@@ -105,7 +91,7 @@ impl Fleet {
     fn candidates_by_own_list<'a>(
         &'a self,
         home: &'a Inventory,
-        own_list: &DomuList,
+        own_list: &BTreeSet<DomuName>,
     ) -> BTreeSet<&'a DomuName> {
         let mut domus = BTreeSet::new();
         // What the hosts that have answered know of `home`.
@@ -117,7 +103,7 @@ impl Fleet {
         domus.extend(home.domus_that_others_keep_for_it());
         // Any record in the own list, even a removed one, shows that `home` has not forgotten the
         // domU.
-        domus.retain(|domu| !own_list.domus.contains_key(*domu));
+        domus.retain(|domu| !own_list.contains(*domu));
         domus
     }
 
@@ -144,11 +130,7 @@ impl Fleet {
     /// Say alpha was replaced, and beta still has its old list, in which web starts at boot. This
     /// finds web only until a sync on alpha puts it into the new own list. From then on beta
     /// notices the loss, when it receives that list (`ListedDomu::has_lost_start_at_boot`).
-    fn domus_with_lost_boot_config(
-        &self,
-        home: &Inventory,
-        own_list: &DomuList,
-    ) -> BTreeSet<&DomuName> {
+    pub(super) fn domus_with_lost_boot_config(&self, home: &Inventory) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
             let Some(received) = other.received_lists.get(&home.host) else {
@@ -156,7 +138,10 @@ impl Fleet {
             };
             for (domu, earlier) in received.current_records() {
                 if earlier.starts_from_boot_folder()
-                    && !own_list.domus.contains_key(domu)
+                    && home
+                        .listed_domus
+                        .as_ref()
+                        .is_some_and(|own| !own.contains(domu))
                     && home.table_entries.iter().any(|entry| entry.domu == *domu)
                     && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
                 {

@@ -17,6 +17,7 @@
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
+//! | whether a host is blank | [`Fleet::blank`] | `blank.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a standby's own disk has failed | [`failed_disk_problem`] | `failed_disk.rs` |
@@ -41,6 +42,7 @@
 //! hosts or on neither. The model alone never permits to start one.
 
 mod after_fence;
+mod blank;
 mod causes;
 mod cluster;
 mod cluster_daemons;
@@ -97,7 +99,7 @@ pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use failed_disk::failed_disk_problem;
 pub(crate) use failover_risk::FailoverObstacle;
-pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
+pub(crate) use hosts::{AnswerStatus, leave_silent_hosts_out_of_setup, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use location::Location;
 pub use namesakes::Namesake;

@@ -134,6 +134,7 @@ impl Domu<'_> {
             || self.is_taken_over()
             || self.should_run_by_list_of_unseen_host()
             || self.last_primaries_on_unseen_hosts().next().is_some()
+            || self.is_forgotten_by_blank_host()
     }
 }
 

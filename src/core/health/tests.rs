@@ -68,6 +68,8 @@ fn survey(end: DomuSnapshot) -> Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
         received_lists: Default::default(),
+        listed_domus: None,
+        lost_replicas: vec![],
         may_go_down: false,
         taken_over: Default::default(),
         stalled_resyncs: Default::default(),

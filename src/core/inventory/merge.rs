@@ -50,6 +50,8 @@ impl Inventory {
             stalled_resyncs: _,
             may_go_down: _,
             bridges: _,
+            listed_domus: _,
+            lost_replicas: _,
             capacity: _,
             remembered: _,
             accepts_commands: _,

@@ -191,6 +191,12 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "lists")]
     pub received_lists: ReceivedLists,
+    /// All domUs that its own list has, or has had. Releases before 0.8.0 do not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listed_domus: Option<BTreeSet<DomuName>>,
+    /// As in a [`DomuSnapshot`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_replicas: Vec<ResourceName>,
     /// The host's free memory and interfaces, and what each domU needs of them. Releases before
     /// 0.4.0 do not send it, and an answer with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

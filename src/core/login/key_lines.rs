@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, unique};
 
 /// The option of `migrate2` with which a key may pass commands.
 pub(crate) const FLEET_OPTION: &str = "--fleet";
@@ -41,6 +41,14 @@ pub(crate) fn rights_of(file: &str, peer: &HostName) -> Option<KeyRights> {
         return Some(KeyRights::Fleet);
     }
     Some(KeyRights::Migrations)
+}
+
+/// The hosts that `setup ALL` has joined to this one, and that were not retired.
+pub(crate) fn fleet_members(file: &str) -> Vec<HostName> {
+    let keys = file.lines().filter_map(super::migration_key);
+    let mut hosts = unique(keys.map(|(owner, _)| owner));
+    hosts.retain(|host| rights_of(file, host) == Some(KeyRights::Fleet));
+    hosts
 }
 
 fn is_line_of(line: &str, peer: &HostName) -> bool {

@@ -172,6 +172,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         offers: None,
         ignored_checks: vec![],
         max_pause: None,
+        lost_replicas: vec![],
         crash: None,
         is_rebooting: false,
     }

@@ -197,6 +197,10 @@ pub struct DomuSnapshot {
     #[serde(rename = "ahead_of")]
     pub ahead_of_absent_hosts: Vec<(ResourceName, HostName)>,
 
+    /// The resources that were missing when the host was found blank, and that are down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_replicas: Vec<ResourceName>,
+
     // The memory stream.
     /// What the host can do with the memory stream. `None`: an older version, which knows only the
     /// plain stream.

@@ -52,6 +52,10 @@ struct RememberedHost {
     /// drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     dead: BTreeMap<HostName, BTreeMap<ResourceName, BitmapUuids>>,
+    /// The hosts that `setup ALL` has joined to it, and to which no chain of `peers` leads. Only the
+    /// host itself notes them. Releases before 0.8.0 drop this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    distant_members: Vec<HostName>,
 }
 
 /// Which guest a host means by a name that another guest has too.
@@ -286,9 +290,30 @@ impl RememberedFleet {
         }
     }
 
-    /// The peers of `us`, their peers, and so on.
+    /// Notes the hosts that `setup ALL` has joined to `us`.
+    pub(crate) fn note_members(&mut self, us: &HostName, mut members: Vec<HostName>) {
+        let near = self.with_peers(vec![us.clone()]);
+        members.retain(|host| !has_host(&near, host));
+        if members != self.distant_members(us) {
+            let record = self.0.entry(us.clone()).or_default();
+            record.serial = record.serial.saturating_add(1);
+            record.distant_members = members;
+        }
+    }
+
+    /// The hosts that are in the fleet of `us` only because `setup ALL` has joined them.
+    pub(crate) fn distant_members(&self, us: &HostName) -> &[HostName] {
+        self.0.get(us).map_or(&[], |own| &own.distant_members)
+    }
+
+    /// The fleet of `us`: its peers, the hosts that were joined to it, their peers, and so on.
     pub(crate) fn other_hosts(&self, us: &HostName) -> Vec<HostName> {
-        let mut hosts = vec![us.clone()];
+        let first = [std::slice::from_ref(us), self.distant_members(us)].concat();
+        self.with_peers(first).split_off(1)
+    }
+
+    /// These hosts, their peers, and so on.
+    fn with_peers(&self, mut hosts: Vec<HostName>) -> Vec<HostName> {
         let mut next = 0;
         while let Some(host) = hosts.get(next).cloned() {
             for peer in self.records_of(&host).flat_map(|record| &record.peers) {
@@ -298,7 +323,7 @@ impl RememberedFleet {
             }
             next += 1;
         }
-        hosts.split_off(1)
+        hosts
     }
 
     /// The peers of these hosts, without those that are `known`.

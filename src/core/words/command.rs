@@ -16,6 +16,7 @@ pub(crate) enum OwnCommand<'a> {
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
     SetupAll,
+    SetupAllExcept(&'a [HostName]),
     PrintKeyLines,
     SetupCluster,
     /// The same without `--install`.
@@ -166,6 +167,10 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
             OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
+            OwnCommand::SetupAllExcept(hosts) => {
+                write!(f, "{}", OwnCommand::SetupAll)?;
+                write_each(f, "--except", hosts)
+            }
             OwnCommand::PrintKeyLines => write!(f, "xen-migrate setup ALL --print"),
             OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
             OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),

@@ -1,6 +1,6 @@
 //! Ends the declaration that a host is dead, if it has responded while the fleet was asked.
 
-use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::fleet::{Fleet, NoAnswerKind};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::words::names::HostName;
 use crate::host::peers::signs_of_life;
@@ -63,6 +63,6 @@ fn wrongly_declared_by_peers(fleet: &Fleet) -> Vec<HostName> {
 fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
     let no_answer = fleet.no_answer(host);
     fleet.has_answered(host)
-        || no_answer.is_some_and(NoAnswer::has_responded)
+        || no_answer.is_some_and(|it| it.has_responded() && it.kind != NoAnswerKind::OtherMachine)
         || fleet.witness_that_reaches(host).is_some()
 }

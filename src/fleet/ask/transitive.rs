@@ -2,7 +2,9 @@
 //! that fails becomes a [`NoAnswer`], which tells whether the host may be dead.
 
 use super::{FleetRequest, WithoutKey};
-use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
+use crate::core::fleet::{
+    HostAnswer, NoAnswer, NoAnswerKind, leave_silent_hosts_out_of_setup, mark_mistyped_hosts,
+};
 use crate::core::inventory::Inventory;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -71,6 +73,7 @@ pub(super) fn ask_through(
         }
     }
     mark_mistyped_hosts(here, &mut answers);
+    leave_silent_hosts_out_of_setup(&mut answers);
     answers
 }
 
@@ -160,7 +163,7 @@ fn no_key(host: &HostName) -> HostAnswer {
         answer: Err(NoAnswer {
             kind: NoAnswerKind::NoKey,
             detail: "no migration key here".to_string(),
-            advice: Some(OwnCommand::Setup(host.as_str()).as_fix()),
+            advice: Some(OwnCommand::Setup(host.as_str()).as_fix_if(msg!("{} is up", host))),
         }),
     }
 }
@@ -182,6 +185,7 @@ fn no_answer(error: PeerError) -> NoAnswer {
         PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
         PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
         PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
+        PeerFault::Unreachable(SshFailure::HostKeyChanged) => NoAnswerKind::OtherMachine,
         _ if error.is_key_denied() => NoAnswerKind::KeyDenied,
         // Any other failure, such as a lost connection, is no reason to take the host for dead.
         _ => NoAnswerKind::Responded,

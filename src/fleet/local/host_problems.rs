@@ -125,11 +125,7 @@ impl LocalStatus {
         problems.extend(here.split_disk_problems());
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
-            let own_list = self.host_state.own_list(system);
-            problems.extend(
-                self.fleet
-                    .lost_entries_problem(&self.fleet.here, Some(own_list)),
-            );
+            problems.extend(self.fleet.lost_entries_problem(here));
         }
         for damaged in self.host_state.damaged_files(system) {
             if !damaged.is_problem_of_domu() {

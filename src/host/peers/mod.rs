@@ -331,11 +331,13 @@ impl PeerState {
     fn sign_of_life(&self) -> Option<&'static str> {
         match self {
             PeerState::Answered => Some("it answers"),
-            // ssh does not work here, so the failure says nothing about the other host.
+            // ssh does not work here, or another machine has responded. That says nothing of the host.
             PeerState::Failed(error)
                 if matches!(
                     error.fault,
-                    PeerFault::Unreachable(SshFailure::NoClient | SshFailure::BadConfig)
+                    PeerFault::Unreachable(
+                        SshFailure::NoClient | SshFailure::BadConfig | SshFailure::HostKeyChanged
+                    )
                 ) =>
             {
                 None

@@ -141,7 +141,10 @@ fn reachability_from_ping(
             PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,
             PeerFault::Unreachable(SshFailure::Unreachable) => Reachability::Silent,
             PeerFault::Unreachable(
-                SshFailure::NoNetwork | SshFailure::NoClient | SshFailure::BadConfig,
+                SshFailure::NoNetwork
+                | SshFailure::NoClient
+                | SshFailure::BadConfig
+                | SshFailure::HostKeyChanged,
             ) => Reachability::Unknown(error.reason()),
             // Any other error means that something has responded.
             _ => Reachability::Alive(error.reason()),

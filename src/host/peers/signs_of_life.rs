@@ -8,6 +8,7 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
+use crate::host::store::declared::LOST_REPLICAS;
 use crate::host::store::{dead_hosts, last_probes};
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -40,7 +41,21 @@ pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectErr
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     declarations_in_force(context.system, &host_state.drbd);
     roles::note_without_domains(context.system, &host_state.drbd);
+    forget_regained_replicas(context.system, &host_state.drbd);
     Ok(host_state)
+}
+
+/// A replica that has a disk again may get data that no other host has.
+fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
+    let _ = LOST_REPLICAS.update(system, |lost| {
+        lost.retain(|name| {
+            let mut volumes = drbd
+                .kernel_replica(name)
+                .into_iter()
+                .flat_map(|it| &it.volumes);
+            volumes.all(|volume| volume.disk.is_lost())
+        });
+    });
 }
 
 /// The declarations that still hold, for a decision that relies on them. Those about hosts that

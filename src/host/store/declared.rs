@@ -54,6 +54,16 @@ pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Recor
     },
 );
 
+/// The replicas that this host lacked when it was found blank, and has not had since. Only an entry
+/// lets another host go without this one.
+pub(crate) const LOST_REPLICAS: Record<Vec<ResourceName>> = Record::new(
+    "/var/lib/xen-migrate/lost-replicas.json",
+    Rules {
+        if_full: IfFull::RemoveOld,
+        ..Rules::CACHE
+    },
+);
+
 /// Only an entry lets `disk` take a dead host's copy for unused. A boot ends all of them, because
 /// this host has seen nothing while it was down.
 pub(crate) const WATCHED_PEERS: Record<Vec<WatchedPeer>> = Record::new(

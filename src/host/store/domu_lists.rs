@@ -64,6 +64,14 @@ pub(crate) fn read_own(system: &dyn System) -> OwnList {
     read(system, OWN_LIST_PATH).unwrap_or_default()
 }
 
+/// Whether no host has ever taken a list of this one. A damaged file does not show that.
+pub(crate) fn has_never_sent(system: &dyn System) -> bool {
+    match read::<OwnList>(system, OWN_LIST_PATH) {
+        Some(own) => own.past_recipients.is_empty(),
+        None => system.access(Path::new(OWN_LIST_PATH)).is_err(),
+    }
+}
+
 pub(crate) fn save_own(system: &dyn System, own: &OwnList) -> Result<(), Message> {
     write(system, OWN_LIST_PATH, own)
 }

@@ -6,6 +6,7 @@
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::peer::ssh;
 use crate::system::System;
 
 const RECORD: Record<RememberedFleet> = Record::new(
@@ -37,6 +38,7 @@ pub(crate) fn update(
     let mut after = RememberedFleet::default();
     let _ = RECORD.update(system, |fleet| {
         change(fleet);
+        fleet.note_members(us, ssh::fleet_members(system));
         fleet.forget_retired_hosts(us);
         after = fleet.clone();
         if fleet.knows_only(us) && is_damaged(system) {

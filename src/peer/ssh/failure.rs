@@ -171,12 +171,7 @@ impl SshFailure {
         peer: &HostName,
         stderr: &str,
     ) -> Advice {
-        // With the same config a person's ssh reaches the same host.
-        let by_hand = if has_config(system) {
-            format!("ssh -F {SSH_CONFIG} root@{peer}")
-        } else {
-            format!("ssh root@{peer}")
-        };
+        let by_hand = login_by_hand(system, peer);
         match self {
             SshFailure::NotAuthorised => match rights_of_peer(system, peer) {
                 Some(KeyRights::Fleet) => OwnCommand::SetupAll.as_fix(),
@@ -187,17 +182,7 @@ impl SshFailure {
                 "Log in once, and compare the fingerprint before you say yes: {}",
                 by_hand
             )),
-            SshFailure::HostKeyChanged => {
-                // The file that has the old host key, and the peer's name in it (`[host]:2222`, an
-                // alias).
-                let file = between(stderr, " key in ", ":").unwrap_or(KNOWN_HOSTS);
-                let name = between(stderr, "Host key for ", " has changed");
-                let name = name.unwrap_or(peer.as_str());
-                Advice::If(
-                    msg!("{} was installed anew", peer),
-                    format!("ssh-keygen -f {file} -R '{name}'; {by_hand}"),
-                )
-            }
+            SshFailure::HostKeyChanged => changed_host_key_advice(system, peer, stderr),
             SshFailure::SlowSshd => {
                 Advice::Do(msg!("{} is up, but busy. Try again in a minute.", peer))
             }
@@ -282,6 +267,32 @@ fn algorithm_option(stderr: &str) -> &'static str {
         _ if stderr.contains("matching MAC") => "MACs",
         _ => "KexAlgorithms",
     }
+}
+
+/// With the same config a person's ssh reaches the same host.
+fn login_by_hand(system: &dyn System, peer: &HostName) -> String {
+    if has_config(system) {
+        format!("ssh -F {SSH_CONFIG} root@{peer}")
+    } else {
+        format!("ssh root@{peer}")
+    }
+}
+
+pub(crate) fn changed_host_key_advice(
+    system: &dyn System,
+    peer: &HostName,
+    stderr: &str,
+) -> Advice {
+    // The file that has the old host key, and the peer's name in it (`[host]:2222`, an alias).
+    let file = between(stderr, " key in ", ":").unwrap_or(KNOWN_HOSTS);
+    let name = between(stderr, "Host key for ", " has changed").unwrap_or(peer.as_str());
+    Advice::If(
+        msg!("{} was installed anew", peer),
+        format!(
+            "ssh-keygen -f {file} -R '{name}'; {}",
+            login_by_hand(system, peer)
+        ),
+    )
 }
 
 /// The advice for a peer whose name has no address.

@@ -10,11 +10,14 @@
 mod failure;
 
 pub(super) use failure::has_reached_nobody;
-pub(crate) use failure::{SshFailure, may_be_overload, no_such_host_advice, without_host_and_port};
+pub(crate) use failure::{
+    SshFailure, changed_host_key_advice, may_be_overload, no_such_host_advice,
+    without_host_and_port,
+};
 
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
-use crate::core::login::key_lines::{KeyRights, rights_of};
+use crate::core::login::key_lines::{self, KeyRights, rights_of};
 use crate::core::words::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -38,9 +41,18 @@ const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_
 /// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
 /// same, so these are also the rights to advise for this host's key there.
 pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
+    rights_of(&authorized_keys(system)?, peer)
+}
+
+/// See [`key_lines::fleet_members`].
+pub(crate) fn fleet_members(system: &dyn System) -> Vec<HostName> {
+    key_lines::fleet_members(&authorized_keys(system).unwrap_or_default())
+}
+
+fn authorized_keys(system: &dyn System) -> Option<String> {
     let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
     let file = system.read(Path::new(&path)).ok()?;
-    rights_of(&String::from_utf8_lossy(&file), peer)
+    Some(String::from_utf8_lossy(&file).into_owned())
 }
 
 fn has_config(system: &dyn System) -> bool {

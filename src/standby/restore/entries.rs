@@ -46,7 +46,7 @@ impl RestorationPlanner<'_> {
         // There is a note if the table, the state file and the own list here know nothing of the
         // domU, and no other host has become its home.
         let us = &self.host_state.host;
-        let note = self.fleet.lost_entry_note(us, domu, Some(self.own_list));
+        let note = self.fleet.lost_entry_note(us, domu);
         // A line with an error is for the operator to correct, and gets no second one.
         let has_faulty_line = self.host_state.table.faulty_line(domu).is_some();
         note.is_some() && !self.plan.entries.contains_key(domu) && !has_faulty_line

@@ -1,5 +1,5 @@
-//! Gets table entries and configs back from the standbys, for `init` on a host that was replaced or
-//! restored, and on the new home of a domU. No file of the operator is overwritten.
+//! Gets table entries and configs back from the standbys, for `init` and `setup ALL` on a host that
+//! is blank or was restored, and on the new home of a domU. No file of the operator is overwritten.
 //!
 //! Each standby still has the list that this host has sent it, with one *record* for each domU: its
 //! entry, the version of its config, and whether it starts at boot. This host keeps the same list
@@ -21,13 +21,18 @@ mod entries;
 use self::configs::RestoredConfig;
 use crate::core::fleet::Fleet;
 use crate::core::host_facts::contact::Ability;
+use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
+use crate::core::stored::notes::{self, StopMark};
+use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, unique};
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_lists;
+use crate::host::placement;
+use crate::host::store::declared::LOST_REPLICAS;
+use crate::host::store::{domu_lists, status_file};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::System;
@@ -42,6 +47,9 @@ pub(crate) struct Restoration {
     /// The records to write into this host's own list: those that it has lost, marked as removed if
     /// the domU has a new home, and those whose start at boot is repaired.
     records_for_own_list: BTreeMap<DomuName, ListedDomu>,
+    marks: BTreeMap<DomuName, StopMark>,
+    /// For its domUs that are visiting other hosts.
+    state_entries: Vec<StateEntry>,
 
     // What the operator is told.
     /// The former domUs of this host, each with its new home.
@@ -60,6 +68,17 @@ impl Restoration {
     /// knows the domUs as its own although they run elsewhere, and its next edits replace what the
     /// standbys have. Returns a message for each config that could not be created.
     pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<Vec<Message>, Message> {
+        // These come first: without them a config would start a domU that is off, or away.
+        for (domu, mark) in &self.marks {
+            placement::save_here(context.system, domu, &PlacementWrite::Mark(mark.clone()))?;
+        }
+        for entry in &self.state_entries {
+            status_file::update(context.system, |file| {
+                if file.state_entry(&entry.domu).is_none() {
+                    file.set_entry(entry.clone());
+                }
+            })?;
+        }
         let mut records = self.records_for_own_list.clone();
         let mut failures = Vec::new();
         for (domu, config) in &self.configs {
@@ -78,6 +97,18 @@ impl Restoration {
         }
         Ok(failures)
     }
+}
+
+/// If this host is new in the place of another, adds to its inventory which replicas it has lost.
+pub(crate) fn find_lost_replicas(system: &dyn System, fleet: &mut Fleet) {
+    if domu_lists::has_never_sent(system) {
+        let found = fleet.replicas_of_predecessor();
+        fleet.here.lost_replicas = unique([found, fleet.here.lost_replicas.clone()].concat());
+    }
+}
+
+pub(crate) fn save_lost_replicas(system: &dyn System, fleet: &Fleet) -> Result<(), Message> {
+    LOST_REPLICAS.update(system, |saved| saved.clone_from(&fleet.here.lost_replicas))
 }
 
 /// Asks the hosts that have answered for the lists that this one had sent them, and plans what to
@@ -131,7 +162,7 @@ impl RestorationPlanner<'_> {
         let (host_state, fleet) = (self.host_state, self.fleet);
         for (domu, standby_record) in transfer.list.current_records() {
             // A peer can be a standby only for disks that it shares with this host.
-            if !shares_all_resources_with(host_state, standby, standby_record) {
+            if !self.shares_all_resources_with(standby, standby_record) {
                 continue;
             }
             // A domU that has another home by now is not restored.
@@ -173,7 +204,35 @@ impl RestorationPlanner<'_> {
             records
                 .entry(domu.clone())
                 .or_insert(standby_record.clone());
+            self.add_mark_and_visit(domu, standby_record);
         }
+    }
+
+    fn add_mark_and_visit(&mut self, domu: &DomuName, standby_record: &ListedDomu) {
+        let (in_fleet, us) = (self.fleet.domu(domu), &self.host_state.host);
+        let marks = in_fleet.stop_mark().into_iter().chain(&standby_record.mark);
+        if let Some(mark) = notes::newest(marks.filter(|mark| mark.is_well_formed())) {
+            self.plan.marks.insert(domu.clone(), mark.clone());
+        }
+        for there in in_fleet.on_other_answering_hosts() {
+            if let Some(visit) = there.state_entry
+                && visit.state == MigrationState::Visiting
+                && visit.home_for(there.host).same_host(us)
+            {
+                let away = StateEntry::new(domu, MigrationState::Away, there.host, visit.since);
+                self.plan.state_entries.push(away);
+            }
+        }
+    }
+
+    /// Whether the domU has DRBD resources, and drbd.conf here shares all of them with `host`. For
+    /// a replica that is lost with its part of drbd.conf, that of `host` has to tell.
+    fn shares_all_resources_with(&self, host: &HostName, listed: &ListedDomu) -> bool {
+        let is_shared = |name| match self.host_state.drbd.configured_resource(name) {
+            Some(configured) => configured.may_have_host(host),
+            None => self.fleet.here.lost_replicas.contains(name),
+        };
+        !listed.resources.is_empty() && listed.resources.iter().all(is_shared)
     }
 
     /// Decides which parts of one domU to restore: its start at boot, its config and its entry.
@@ -240,13 +299,4 @@ fn has_newer_config(standby_record: &ListedDomu, own_record: &ListedDomu) -> boo
             !own_version.is_same_or_newer_than(standby_version)
         }
     }
-}
-
-/// Whether the domU has DRBD resources, and drbd.conf here shares all of them with `host`.
-fn shares_all_resources_with(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
-    let is_shared_with_host = |resource| {
-        let configured = host_state.drbd.configured_resource(resource);
-        configured.is_some_and(|configured| configured.may_have_host(host))
-    };
-    !listed.resources.is_empty() && listed.resources.iter().all(is_shared_with_host)
 }

@@ -88,6 +88,7 @@ impl StartInquiry {
             .peers
             .inventories(system, &hosts, &[InventoryScope::default()], &[]);
         let inventories = answers.iter().flat_map(|(_, answer)| answer);
+        self.has_blank_peer |= inventories.clone().any(|it| !it.lost_replicas.is_empty());
         old_copies::learn_from_answers(system, us, &drbd.conf.resources, inventories);
         !old_copies::all(system, us, drbd).is_empty()
     }
@@ -117,8 +118,8 @@ impl StartInquiry {
         if is_shared_only(&wanted.planned.disks) {
             return true;
         }
-        // A connected host may know more about an absent one.
-        if has_absent_and_connected_peer(host_state, wanted.planned) {
+        // A connected host may know more about an absent one, and a blank one speaks for itself.
+        if self.has_blank_peer || has_absent_and_connected_peer(host_state, wanted.planned) {
             return true;
         }
         // An operator should be told that the absent host is up, and not be advised to fail over.

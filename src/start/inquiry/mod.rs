@@ -40,6 +40,8 @@ pub(crate) struct StartInquiry {
     disconnected_for_move: Vec<ResourceName>,
     /// What the whole fleet runs. It is asked once, before the first automatic start.
     fleet: Option<RememberedFleet>,
+    /// At a boot, an absent host has answered that it has lost replicas.
+    has_blank_peer: bool,
     /// In a restart: the answers of the hosts that are not asked again.
     kept_snapshots: Vec<DomuSnapshot>,
     /// The answers about the domU that was asked about last.
@@ -52,6 +54,7 @@ impl StartInquiry {
             peers: Peers::new(system, &host_state.host),
             disconnected_for_move: Vec::new(),
             fleet: None,
+            has_blank_peer: false,
             kept_snapshots: Vec::new(),
             last_snapshots: Vec::new(),
         }

@@ -22,7 +22,7 @@ use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::switch_checks::SwitchChecks;
-use crate::host::store::{domu_lists, power_tab, settings};
+use crate::host::store::{power_tab, settings};
 use crate::msg;
 use crate::power;
 use crate::system::System;
@@ -38,7 +38,7 @@ pub(super) fn findings(
     let mut found = Vec::new();
     if let Some(fleet) = whole_fleet {
         found.extend(dependents(facts, &host_state, fleet));
-        found.extend(lost_files(context, fleet));
+        found.extend(lost_files(fleet));
         found.extend(gaps(facts, fleet));
         found.extend(power_switches(context, fleet));
         found.extend(cluster(context.system, fleet));
@@ -165,14 +165,13 @@ fn stray_replicas(
 }
 
 /// The table entries and configs that a host has lost, as when its machine was replaced.
-fn lost_files(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
-    let (this_host, own) = (&fleet.here.host, domu_lists::read_own(context.system).list);
+fn lost_files(fleet: &Fleet) -> Vec<Finding> {
+    let this_host = &fleet.here.host;
     let mut found = Vec::new();
     for inventory in fleet.inventories() {
         // A host may report such a loss itself, with the advice to run `init`. Or the loss shows
         // only when its files are compared with what the others know.
-        let own_list = (inventory.host == *this_host).then_some(&own);
-        let found_by_comparing = fleet.lost_entries_problem(inventory, own_list);
+        let found_by_comparing = fleet.lost_entries_problem(inventory);
         let reported_by_host = inventory
             .problems
             .iter()

@@ -63,6 +63,8 @@ pub enum Action {
     Fence(String, String),
     /// A new machine with blank disks takes the place of a host.
     Replace(String),
+    /// A host gets another ssh host key than the one that the others know.
+    NewHostKey(String),
     /// The disk below a resource breaks: host, resource.
     FailDisk(String, String),
     /// A blank disk takes its place.

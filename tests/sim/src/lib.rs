@@ -615,6 +615,7 @@ impl Lab {
                 self.ran.borrow_mut().push(ran);
             }
             Action::Replace(host) => self.replace_host(host),
+            Action::NewHostKey(host) => programs::host_keys::renew(self, host),
             Action::FailDisk(host, resource) => self.with(|f| f.fail_disk(host, resource)),
             Action::ReplaceDisk(host, resource) => self.with(|f| f.replace_disk(host, resource)),
             Action::ReadDisk(host, resource) => {

@@ -47,7 +47,7 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
         .lock("setup", "xen-migrate maintenance --cluster");
     let _lock = lock.map_err(failed)?;
     let members = cluster_status::members(context.system);
-    let mut setup = FleetSetup::find(context, None, &members)?;
+    let mut setup = FleetSetup::find(context, None, &members, &[])?;
     let step = match (args.time, args.reason.clone()) {
         (Some(time), Some(reason)) => {
             let facts = facts_of_members(&mut setup);

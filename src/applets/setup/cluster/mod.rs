@@ -12,7 +12,7 @@ pub(super) mod switches;
 mod trial;
 mod watchdog;
 
-use super::all_hosts::FleetSetup;
+use super::all_hosts::{FleetSetup, added_hosts};
 use super::retired::Retirement;
 use super::steps::{SetupStep, StepReport};
 use crate::cli::xen_migrate::SetupArgs;
@@ -71,7 +71,12 @@ pub(super) fn set_up(
     print_watchdogs(context, &facts, &config);
     switches::print_limit(context, &config, &reports);
 
-    let command = format!("{}{}", OwnCommand::SetupCluster, wish.options());
+    let command = format!(
+        "{}{}{}",
+        OwnCommand::SetupCluster,
+        wish.options(),
+        added_hosts(args)
+    );
     if !args.install {
         print_drbd_conf(context, &facts, setup.program_here());
         context.out(msg!(

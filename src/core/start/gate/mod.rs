@@ -261,7 +261,14 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match replicas::check_resource(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
-                if let Some(replica) = facts.replica(name) {
+                let mut answers = facts.answers.snapshots.iter();
+                if let Some(blank) = answers.find(|it| it.lost_replicas.contains(name)) {
+                    evidence.push(msg!(
+                        "DRBD {} has gone on without {}, which is blank",
+                        name,
+                        blank.host
+                    ));
+                } else if let Some(replica) = facts.replica(name) {
                     evidence.push(replicas::describe_proof(replica, proof));
                 }
             }

@@ -205,6 +205,18 @@ pub(in crate::core::start) fn advice_to_recover_without(
 /// because `failover` would refuse to declare that host dead.
 fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Note {
     let host = &there.host;
+    if there.lost_replicas.contains(name) {
+        let what = msg!(
+            "{} is blank, and DRBD {} here may lack its last writes",
+            host,
+            name
+        );
+        let failover = OwnCommand::failover(&there.domu);
+        return Note::new(
+            what,
+            [failover.as_fix_if(msg!("its last writes may be lost"))],
+        );
+    }
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {
         Some(resource) if resource.replica.is_standalone() => Advice::recover(&there.domu),

@@ -9,11 +9,13 @@
 
 use crate::core::drbd::Role;
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::status_file::StateEntry;
 use crate::core::words::names::ResourceName;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::declared::LOST_REPLICAS;
 use crate::host::store::{dead_hosts, status_file};
 use crate::system::System;
 
@@ -118,6 +120,41 @@ impl DrbdState {
                     uuids_at_declaration: dead.disks[name].clone(),
                     uuids_now: uuids_now.get(name).cloned(),
                 });
+            }
+        }
+        peers
+    }
+
+    /// The replicas that this host has lost, and of which DRBD shows that they are down.
+    pub(crate) fn lost_replicas(&self, system: &dyn System) -> Vec<ResourceName> {
+        let mut names = LOST_REPLICAS.known_entries(system);
+        names.retain(|name| {
+            self.read_errors.is_empty() && !self.kernel_replica(name).is_some_and(|it| it.is_up())
+        });
+        names
+    }
+
+    /// A host that answers that it has lost a replica counts like a dead one, if the disk here is
+    /// ahead of it. Otherwise the last writes may be on volumes that it has kept, and cannot see.
+    pub(crate) fn blank_peers(
+        &self,
+        system: &dyn System,
+        answers: &[DomuSnapshot],
+        resources: &[&ResourceName],
+    ) -> Vec<DiskDeclaration> {
+        let mut peers = Vec::new();
+        for there in answers {
+            for name in &there.lost_replicas {
+                if resources.contains(&name)
+                    && let Some(uuids) = self.bitmap_uuids(system, name, &there.host)
+                {
+                    peers.push(DiskDeclaration {
+                        resource: name.clone(),
+                        host: there.host.clone(),
+                        uuids_at_declaration: uuids.clone(),
+                        uuids_now: Some(uuids),
+                    });
+                }
             }
         }
         peers

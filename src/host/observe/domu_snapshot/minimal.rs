@@ -62,6 +62,7 @@ impl HostState {
             shutting_down: shutdown_mark::why_shutting_down(system).is_some(),
             may_go_down: shutdown_mark::may_go_down(system),
             was_just_emptied: shutdown_mark::was_just_emptied(system),
+            lost_replicas: self.drbd.lost_replicas(system),
 
             // The domU.
             domu: domu.clone(),

@@ -116,6 +116,9 @@ pub(crate) fn take_inventory(
         }
     }
 
+    let listed_domus = Some(host_state.own_list(system).domus.keys().cloned().collect());
+    let lost_replicas = host_state.drbd.lost_replicas(system);
+
     // Take `host_state` apart, and keep of each part what is in the scope.
     let HostState {
         mut domains,
@@ -165,6 +168,8 @@ pub(crate) fn take_inventory(
         guests_while_disconnected,
         bridges,
         received_lists,
+        listed_domus,
+        lost_replicas,
         busy_domus,
         receiving,
         awaiting_autostart,

@@ -47,8 +47,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("getent", [database, name]) => getent(ctx, database, name),
         ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
-        // Host keys are not simulated, so there is none to forget.
-        ("ssh-keygen", ["-R", _]) => Printed::ok(""),
+        ("ssh-keygen", ["-R", host] | ["-f", _, "-R", host]) => super::host_keys::forget(ctx, host),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
         ("env", [file, "crm_attribute", "-n", option, "-v", value]) => {

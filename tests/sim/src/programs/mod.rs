@@ -13,6 +13,7 @@ pub mod drbdadm_conf;
 pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod fence_agents;
+pub(crate) mod host_keys;
 mod lvm;
 pub mod misc;
 pub mod net_files;

@@ -92,6 +92,7 @@ pub(crate) fn connect(ctx: &Ctx<'_>, args: &[&str]) -> Result<Connection, Printe
     let name = arguments.host.rsplit('@').next();
     let name = name.unwrap_or(&arguments.host);
     let (there, outcome) = reach(ctx, &arguments, name)?;
+    super::host_keys::check(ctx, &there, name)?;
     ctx.lab.pass(200);
     let silence_limit = arguments.silence_limit();
     if let Some(id) = ctx.stream {

@@ -95,6 +95,7 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
             Action::Node(s(node), s(state))
         }
         ["fence", target, "from", host] => Action::Fence(s(target), s(host)),
+        ["new", "host", "key", host] => Action::NewHostKey(s(host)),
         ["replace", host] => Action::Replace(s(host)),
         ["fail", "disk", host, resource] => Action::FailDisk(s(host), s(resource)),
         ["replace", "disk", host, resource] => Action::ReplaceDisk(s(host), s(resource)),

@@ -1,0 +1,115 @@
+//! Whether a host is *blank*: it lacks the records or the replicas that the others remember it with,
+//! because it is a new machine or was installed anew.
+//!
+//! Lost records show in a comparison of the lists (`lost_entries.rs`). That only raises alarms.
+//!
+//! A lost replica lets starts go without the host, so what a host fails to show is no evidence of
+//! it: its `/var` may not be mounted, or its volumes be late. A person's `setup ALL` or `init` must
+//! have found the host new ([`Fleet::replicas_of_predecessor`]), and the host have saved that.
+
+use super::domu::Domu;
+use super::hosts::Fleet;
+use super::location::Location;
+use super::verdict::Verdict;
+use crate::core::inventory::Inventory;
+use crate::core::placement::Keeper;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::msg;
+use std::collections::BTreeSet;
+
+/// What a blank host lacks.
+pub(crate) struct Blank<'a> {
+    /// Its domUs of which it has lost the entry or the start at boot.
+    pub domus: BTreeSet<&'a DomuName>,
+    pub replicas: Vec<&'a ResourceName>,
+}
+
+impl Fleet {
+    /// What the host lacks, if it is blank.
+    pub(crate) fn blank<'a>(&'a self, host: &'a Inventory) -> Option<Blank<'a>> {
+        let mut domus = self.domus_with_lost_entry(host);
+        domus.extend(self.domus_with_lost_boot_config(host));
+        let mut replicas = Vec::from_iter(&host.lost_replicas);
+        // A replica may have moved to another host since.
+        replicas.retain(|name| self.replicas_expected_on(&host.host).contains(name));
+        (!domus.is_empty() || !replicas.is_empty()).then_some(Blank { domus, replicas })
+    }
+
+    /// The replicas that the hosts which have a list from `host` expect there.
+    fn replicas_expected_on(&self, host: &HostName) -> Vec<&ResourceName> {
+        let mut others = self.inventories();
+        others.retain(|other| other.received_lists.keys().any(|it| it.same_host(host)));
+        let configured = others.into_iter().flat_map(|other| &other.configured);
+        let with_disk = configured.filter(|it| it.peer_on(host).is_some_and(|peer| !peer.diskless));
+        unique(with_disk.map(|it| &it.resource))
+    }
+
+    /// The replicas that this host has lost, if it has never sent a list. That alone may be a fault
+    /// of `/var`, so it must also lack all entries, or the resource in drbd.conf.
+    pub(crate) fn replicas_of_predecessor(&self) -> Vec<ResourceName> {
+        let here = &self.here;
+        let has_no_entries = here.table_entries.is_empty() && here.state_entries.is_empty();
+        let mut names = self.replicas_expected_on(&here.host);
+        names.retain(|name| {
+            let is_configured = here.configured.iter().any(|it| it.resource == **name);
+            let is_up = here.replica(name).is_some_and(|replica| replica.is_up());
+            here.read_errors.is_empty() && !is_up && (has_no_entries || !is_configured)
+        });
+        names.into_iter().cloned().collect()
+    }
+
+    /// Names the replicas that a blank host lacks, with the next steps. Starting those of `domus`
+    /// that are down comes first.
+    pub(crate) fn lost_replicas_note(&self, host: &Inventory, domus: &[Domu<'_>]) -> Option<Note> {
+        let replicas = self.blank(host)?.replicas;
+        if replicas.is_empty() {
+            return None;
+        }
+        let mut advice = Vec::new();
+        for domu in domus {
+            if domu.disks().any(|disk| replicas.contains(&disk.name()))
+                && domu.location == Location::Stopped
+                && domu.verdict() == Verdict::Down
+            {
+                let start = domu.how_to_start_beside_blank_host();
+                advice.extend(start.map(|it| it.as_seen_from(&self.here.host)));
+            }
+        }
+        let rebuild = OwnCommand::RebuildDisk("ALL", &host.host);
+        advice.push(rebuild.as_fix_if(msg!("their logical volumes are gone")));
+        let what = msg!("blank, without its replicas of: {}", join(replicas, ", "));
+        Some(Note::new(what, advice))
+    }
+}
+
+impl Domu<'_> {
+    /// Whether a blank host has forgotten that the domU is its own.
+    pub(super) fn is_forgotten_by_blank_host(&self) -> bool {
+        let Some(fleet) = self.fleet else {
+            return false;
+        };
+        let hosts = fleet.inventories().into_iter();
+        let mut blank = hosts.filter_map(|host| fleet.blank(host));
+        blank.any(|it| it.domus.contains(&self.name))
+    }
+
+    /// Only the host that kept the domU has gone on without the blank one.
+    fn how_to_start_beside_blank_host(&self) -> Option<Advice> {
+        let keeper = match &self.placement.keeper {
+            Keeper::Home => self.home(),
+            Keeper::VisitedHost(host) | Keeper::TakeoverHost(host) => Some(host),
+        };
+        let name = &self.name;
+        if let Some(on) = keeper.and_then(|host| self.on(host))
+            && on.can_start()
+        {
+            let start = OwnCommand::Start(name).as_fix_if(msg!("{} should run", name));
+            return Some(start.on(on.host));
+        }
+        let on = self.hosts.iter().find(|on| on.can_start())?;
+        let failover = OwnCommand::failover(name).as_fix_if(msg!("its last writes may be lost"));
+        Some(failover.on(on.host))
+    }
+}
