@@ -2,7 +2,7 @@
 //! on a fault of the program.
 
 use libtest_mimic::{Failed, Trial};
-use sim::judge::refusals::Standing;
+use sim::judge::refusals::{Standing, names_next_step};
 use sim::judge::{Recording, Rule, advice, harm};
 use sim::{Kind, Ran, script};
 
@@ -13,7 +13,7 @@ const FAILOVER: &str = "xen-migrate failover web --reason burnt";
 type Test = fn() -> Result<(), Failed>;
 
 pub fn trials() -> Vec<Trial> {
-    let tests: [(&str, Test); 10] = [
+    let tests: [(&str, Test); 11] = [
         (
             "routine-warning-is-no-consent",
             routine_warning_is_no_consent,
@@ -24,6 +24,7 @@ pub fn trials() -> Vec<Trial> {
         ("unknown-condition", unknown_condition),
         ("only-a-condition-excuses", only_a_condition_excuses),
         ("refusal-without-a-step", refusal_without_a_step),
+        ("what-is-no-next-step", what_is_no_next_step),
         ("refusal-with-a-change", refusal_with_a_change),
         ("circle", circle),
         ("harmful-advice", harmful_advice),
@@ -140,6 +141,24 @@ fn refusal_without_a_step() -> Result<(), Failed> {
     let line = "If it should run: xen-migrate start --no-such-option web";
     let (_, what) = objection(&mut hosts, "dom0-alpha", line).ok_or("no objection")?;
     assert!(what.ends_with("names no next step"), "{what}");
+    Ok(())
+}
+
+fn what_is_no_next_step() -> Result<(), Failed> {
+    let ran = hosts_after("", &[])?.run("dom0-alpha", "true");
+    for (out, err, is_step) in [
+        ("", "no\n  Fix: xl list", true),
+        ("", "no\n  Fix: true", false),
+        ("Move web to dom0-beta:", "no", false),
+        ("", "Warning: old\n  Fix: xl list\nno", false),
+    ] {
+        let refusal = Ran {
+            out: out.to_string(),
+            err: err.to_string(),
+            ..ran.clone()
+        };
+        assert_eq!(names_next_step(&refusal), is_step, "{err}");
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use super::{copies, truth};
 use crate::Fleet;
 use crate::model::sync::Comparison;
 use crate::model::{Domain, Replica, Resource};
-use xen_drbd::core::drbd::{Connection, Role};
+use xen_drbd::core::drbd::{Connection, Disk, Role};
 
 /// A condition, with what it is about.
 pub(super) struct Question<'a> {
@@ -260,7 +260,9 @@ pub(super) fn is_not_keeper(asked: &Question<'_>) -> Answer {
 pub(super) fn has_best_data_left(asked: &Question<'_>) -> Answer {
     let replicas = asked.resources.iter().flat_map(|it| &it.on);
     let mut others = replicas.filter(|(host, _)| *host != asked.host());
-    if others.all(|(_, it)| it.is_undefined || !copies::is_whole(it)) {
+    let is_only_detached =
+        |it: &Replica| !it.broken && !it.blank && !it.client && it.disks.contains(&Disk::Diskless);
+    if others.all(|(_, it)| it.is_undefined || !(copies::is_whole(it) || is_only_detached(it))) {
         return is_fleet_whole(asked);
     }
     is_keeper(asked)

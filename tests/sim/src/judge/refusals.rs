@@ -116,12 +116,23 @@ fn json(host: &Host, path: &str) -> Value {
     serde_json::from_str(&host.files.text(path).unwrap_or_default()).unwrap_or_default()
 }
 
-/// With a command, an option to add, or an instruction in words.
+/// With a command, an option to add, or an instruction in words. A plan on standard output is none,
+/// nor is the advice of a warning, or the refused command itself as a `Fix:`.
 pub fn names_next_step(refusal: &Ran) -> bool {
-    let lines = refusal.err.lines().chain(refusal.out.lines());
-    let mut sentences = lines.flat_map(|line| line.trim().split(". "));
-    sentences.any(|sentence| {
-        let first = sentence.split([' ', ':']).next();
-        FIRST_WORDS.split(' ').any(|word| Some(word) == first) || sentence.contains(", add: ")
-    })
+    let itself = format!("Fix: {}", refusal.command);
+    let mut is_in_warning = false;
+    for line in refusal.err.lines() {
+        if !line.starts_with(' ') {
+            is_in_warning = line.to_lowercase().starts_with("warning");
+        }
+        if !is_in_warning && line.trim() != itself && line.trim().split(". ").any(is_step) {
+            return true;
+        }
+    }
+    false
+}
+
+fn is_step(sentence: &str) -> bool {
+    let first = sentence.split([' ', ':']).next();
+    FIRST_WORDS.split(' ').any(|word| Some(word) == first) || sentence.contains(", add: ")
 }

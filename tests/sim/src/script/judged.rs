@@ -13,23 +13,30 @@ pub(super) struct LastAdvice {
 }
 
 impl Player {
-    /// Keeps the last `If …:` whose condition is true for the end. Trying all would take too long.
-    /// The runner follows `Fix:`, and asks more of it.
+    /// Keeps each `Fix:` for the end, and the last `If …:` whose condition is true. Trying all of
+    /// those would take too long.
     pub(super) fn note_advice(&mut self, ran: &Ran) {
         self.breaches.extend(copies::judge(&self.lab, ran).err());
         if let Err(breach) = advice::conditions_are_known(&self.lab, ran) {
             self.breaches.push(breach);
             return;
         }
-        let mut all = advice::printed_by(ran);
-        all.retain(|it| it.condition.is_some());
-        all.retain(|it| self.lab.with(|fleet| it.answer(fleet).can_be_true()));
-        if !all.is_empty() {
-            self.last_advice = Some(LastAdvice {
+        let mut printed = advice::printed_by(ran);
+        printed.retain(|it| self.lab.with(|fleet| it.answer(fleet).can_be_true()));
+        let (mut fixes, conditional): (Vec<_>, Vec<_>) =
+            printed.into_iter().partition(|it| it.condition.is_none());
+        fixes.retain(|it| self.fixes.iter().all(|kept| !kept.all.contains(it)));
+        let keep = |all: Vec<Advice>| {
+            (!all.is_empty()).then(|| LastAdvice {
                 lab: Recording::copy_of(&self.lab).lab,
                 ran: ran.clone(),
                 all,
-            });
+            })
+        };
+        let (fixes, conditional) = (keep(fixes), keep(conditional));
+        self.fixes.extend(fixes);
+        if conditional.is_some() {
+            self.last_advice = conditional;
         }
     }
 
@@ -43,7 +50,8 @@ impl Player {
     }
 
     pub(super) fn judge_the_end(&mut self) {
-        if let Some(LastAdvice { lab, ran, all }) = self.last_advice.take() {
+        let fixes = std::mem::take(&mut self.fixes).into_iter();
+        for LastAdvice { lab, ran, all } in fixes.chain(self.last_advice.take()) {
             let verdicts = all.iter().map(|it| advice::judge(&lab, &ran, it));
             self.breaches.extend(verdicts.filter_map(Result::err));
         }

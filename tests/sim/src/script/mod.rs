@@ -85,6 +85,7 @@ pub struct Player {
     log_lines_seen: BTreeMap<String, usize>,
     expected: BTreeSet<String>,
     last_advice: Option<LastAdvice>,
+    fixes: Vec<LastAdvice>,
     breaches: Vec<Breach>,
     expected_breaches: BTreeSet<String>,
 }
@@ -104,6 +105,7 @@ impl Player {
             log_lines_seen: BTreeMap::new(),
             expected: BTreeSet::new(),
             last_advice: None,
+            fixes: Vec::new(),
             breaches: Vec::new(),
             expected_breaches: BTreeSet::new(),
         })
