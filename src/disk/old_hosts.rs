@@ -5,6 +5,7 @@ use crate::core::stored::former_replica::{FormerReplica, last_move_number};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::observe::hostname;
+use crate::host::old_copies;
 use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::record::IfFull;
 use crate::system::System;
@@ -30,6 +31,9 @@ pub(super) fn remember(
     let Some(own) = job.site(&us) else {
         return Ok(());
     };
+    if job.leaving_site().is_some() {
+        old_copies::note_presence(system, &job.resource);
+    }
     FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| {
         let mut records = Vec::new();
         if job.is_new(own) {
@@ -68,6 +72,7 @@ pub(super) fn remember_leaving(system: &dyn System, job: &DiskJob) -> Result<(),
     let record = FormerReplica {
         has_old_copy: false,
         now_on: job.sites.iter().map(|site| site.host.clone()).collect(),
+        left_at: Some(system.now().into()),
         ..record_of_move(job, &old.host)
     };
     FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| record.put_into(all))

@@ -9,11 +9,12 @@
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::DiskDoubt;
+use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
-use crate::core::words::names::{DomuName, unique};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, has_host, unique};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
@@ -21,8 +22,9 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::declared::LAST_WRITERS;
-use crate::host::store::{domu_notes, growing_disks};
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_WRITERS};
+use crate::host::store::{dead_hosts, domu_notes, growing_disks, remembered_fleet};
+use crate::msg;
 use crate::system::System;
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
@@ -104,7 +106,7 @@ pub(crate) fn old_data_doubt_of(
     let old = match generations::find_abandoned_data(system, metadata, replica, file, &noted) {
         Ok(old) => old,
         Err(why) => {
-            let why = why.to_string();
+            let why = Message::plain(why.to_string());
             return Some(DiskDoubt::UnreadGeneration { why });
         }
     };
@@ -125,7 +127,43 @@ pub(crate) fn old_data_doubt_of(
     if is_noted_here && old.is_none() && have_caught_up && has_all_notes {
         domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
     }
-    old.cloned().map(DiskDoubt::OldData)
+    old.cloned().map(DiskDoubt::OldData).or_else(|| {
+        let sign = domu_notes::record(domu).lost_change(system)?;
+        let why = msg!("{} tells that a note could not be saved", sign);
+        Some(DiskDoubt::UnreadGeneration { why })
+    })
+}
+
+/// What only the hosts without an answer could rule out. Before any is asked, those are the hosts
+/// that count as dead.
+pub(super) fn left_open_by_silent_hosts(
+    system: &dyn System,
+    us: &HostName,
+    planned: &PlannedStart,
+    answers: &PeerAnswers,
+) -> Option<DiskDoubt> {
+    let mut silent = answers.unanswered_hosts.clone();
+    if !answers.were_asked {
+        silent.extend(dead_hosts::read(system).into_iter().map(|it| it.host));
+    }
+    let first = silent.first()?.clone();
+    for former in old_copies::possible_runners(system, us, Vec::new) {
+        if has_host(&silent, &former.host)
+            && all_resources_of(&planned.disks).contains(&&former.resource)
+            && old_copies::may_have_been_needed(system, &former.resource)
+        {
+            let why = msg!(
+                "may be running it on its old copy of DRBD {}",
+                former.resource
+            );
+            return Some(DiskDoubt::Unanswered(former.host, why));
+        }
+    }
+    let is_record_lost =
+        remembered_fleet::is_damaged(system) || FORMER_REPLICAS.read(system).is_err();
+    let why = msg!("the record here of the hosts that may be running it is damaged");
+    (is_record_lost && answers.were_asked && answers.snapshots.is_empty())
+        .then_some(DiskDoubt::Unanswered(first, why))
 }
 
 /// Saves a note on this host for each of the doubts that is about old data.

@@ -4,18 +4,19 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::inventory::{HostProblem, Inventory};
+use crate::core::inventory::{HostProblem, Inventory, UnfinishedDisk};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::notes::AbandonedData;
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, join};
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{exists, write};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::store::declared::FORMER_REPLICAS;
-use crate::host::store::domu_notes;
+use crate::host::store::{disk_jobs, domu_notes, record};
 use crate::msg;
 use crate::system::System;
 
@@ -38,12 +39,22 @@ pub(crate) fn doubt(
     {
         return Some(DiskDoubt::OldCopy(own));
     }
-    let mark = unsaved_mark(&configured.resource);
-    if !exists(system, &mark) {
+    let why = if let Some(sign) = FORMER_REPLICAS.lost_change(system) {
+        let what = msg!("this host was told of a move, and could not save that");
+        // The other hosts tell it again.
+        let ask = OwnCommand::StatusOfFleet.as_see();
+        Note::new(what, [ask, OwnFile::FormerReplicas.advice(&sign)])
+    } else if replica.is_up_to_date() || replica.is_connected() {
         return None;
-    }
-    let what = msg!("this host was told of a move, and could not save that");
-    let why = Note::new(what, [OwnFile::FormerReplicas.advice(&mark)]);
+    } else if record::is_nothing_writable(system) {
+        let what = msg!("this host could not have saved the news of a move");
+        Note::new(
+            what,
+            [Advice::Do(msg!("Make /var writable, and try again."))],
+        )
+    } else {
+        return None;
+    };
     unless_connected(replica, configured, why)
 }
 
@@ -55,32 +66,43 @@ fn unless_connected(replica: &Replica, conf: &ResourceConfig, why: Note) -> Opti
     (!is_connected).then_some(DiskDoubt::MaybeOldCopy(why))
 }
 
-/// Stands for a record that could not be saved. It is empty, so a full disk still takes it.
-fn unsaved_mark(resource: &ResourceName) -> String {
-    format!("/var/lib/xen-migrate/moved-{resource}")
+/// The records of the other hosts that may run a domU on an old copy. `of_peers` fetches the
+/// records of other hosts, if those here are lost.
+pub(crate) fn possible_runners(
+    system: &dyn System,
+    us: &HostName,
+    of_peers: impl FnOnce() -> Vec<FormerReplica>,
+) -> Vec<FormerReplica> {
+    let own = FORMER_REPLICAS.read(system);
+    let mut records = own.map_or_else(|_| of_peers(), Option::unwrap_or_default);
+    records.retain(|it| it.may_run_a_domu(us));
+    records
 }
 
-/// Saves for good what a full disk has refused, if that is possible by now.
-pub(crate) fn save_spare(system: &dyn System) {
-    FORMER_REPLICAS.save_spare(system);
-    if FORMER_REPLICAS.spare_in_use(system).is_some() {
-        return;
-    }
-    for record in FORMER_REPLICAS.known_entries(system) {
-        let (is_about_us, mark) = (!record.now_on.is_empty(), unsaved_mark(&record.resource));
-        if is_about_us && exists(system, &mark) {
-            let _ = delete(system, &mark);
-        }
-    }
+/// Exists if this host has been up since it turned away from the old host of a move.
+fn presence_mark(resource: &ResourceName) -> String {
+    format!("/run/xen-migrate/moving-{resource}")
+}
+
+pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
+    let _ = write(system, &presence_mark(resource), b"");
+}
+
+/// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
+pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
+    let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
+    let is_move = |job: &UnfinishedDisk| job.resource == *resource && job.leaving_site().is_some();
+    jobs.iter().any(is_move) && !exists(system, &presence_mark(resource))
 }
 
 /// The problem of a host that knows of its old copies only until it reboots.
 pub(crate) fn unsaved_problem(system: &dyn System) -> Option<HostProblem> {
-    FORMER_REPLICAS.spare_in_use(system)?;
     let what = msg!(
         "/var is full or read-only: after a reboot, a failover could start a domU on an old copy here"
     );
-    Some(HostProblem::new(what, None))
+    FORMER_REPLICAS
+        .is_only_in_memory(system)
+        .then(|| HostProblem::new(what, None))
 }
 
 /// The records of all old copies here.
@@ -164,9 +186,6 @@ fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Messa
         news.resource,
         join(&news.now_on, ", ")
     ));
-    let saved = FORMER_REPLICAS.update(system, |all| record.put_into(all));
-    if saved.is_err() {
-        let _ = write(system, &unsaved_mark(&news.resource), b"");
-    }
-    saved
+    FORMER_REPLICAS.forget_lost_change(system);
+    FORMER_REPLICAS.update(system, |all| record.put_into(all))
 }

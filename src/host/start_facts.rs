@@ -233,7 +233,7 @@ impl<'a> WantedStart<'a> {
         Some(DiskDoubt::OtherVolume(missing.path.clone()))
     }
 
-    /// What the lists of the hosts without an answer have against this start.
+    /// What speaks against this start because of the hosts without an answer.
     fn doubts_by_silent_hosts(
         self,
         system: &dyn System,
@@ -249,6 +249,15 @@ impl<'a> WantedStart<'a> {
         let (drbd, domu) = (&host_state.drbd, &self.planned.domu);
         let resources = Vec::from_iter(all_resources_of(&self.planned.disks).into_iter().cloned());
         let mut found = Vec::new();
+        if !is_by_name {
+            let us = &host_state.host;
+            found.extend(disk_doubts::left_open_by_silent_hosts(
+                system,
+                us,
+                self.planned,
+                answers,
+            ));
+        }
         for (host, list) in host_state.received_lists(system) {
             let is_connected =
                 || resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();

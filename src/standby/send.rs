@@ -29,7 +29,6 @@ use crate::host::cut_links;
 use crate::host::forks;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::old_copies;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
@@ -51,9 +50,9 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
-    old_copies::save_spare(system);
-    domu_notes::save_spares(system);
-    disk_jobs::CANCELLED.save_spare(system);
+    FORMER_REPLICAS.mend(system);
+    domu_notes::mend_all(system);
+    disk_jobs::CANCELLED.mend(system);
     former::tell_former_hosts(system).map_err(failed)?;
     let problems = domu_lists::problems(system);
     for problem in &problems {

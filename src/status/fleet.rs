@@ -259,6 +259,10 @@ pub(super) fn problems<'a>(
             let mut own = there.into_iter().flat_map(|it| &it.former_replicas);
             !own.any(|it| it.is_old_copy(&record.resource, &record.host))
         });
+        for mut note in inventory.last_copy_notes(&fleet.inventories()) {
+            note.advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(this_host)));
+            report.add(host, note);
+        }
         for problem in own.iter().chain(&lost_entries) {
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();

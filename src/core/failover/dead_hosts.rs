@@ -115,10 +115,13 @@ impl<'a> DeadHosts<'a> {
     fn check_answering_hosts_are_connected(&self) -> Result<(), FailoverRefusal> {
         for disk in &self.forced_disks {
             // The first of the hosts is this one.
-            let others = &self.facts.domu.hosts[1..];
+            let (fleet, others) = (self.facts.fleet, &self.facts.domu.hosts[1..]);
             for there in others.iter().filter(|there| is_cut_off(disk, there)) {
-                if !self.may_go_without_blank_host(disk.name(), there.host) {
-                    return Err(cut_off_refusal(self.facts.fleet, disk, there));
+                let has_left = fleet
+                    .inventory_of(there.host)
+                    .is_some_and(|it| it.has_left_disk_to(&fleet.here.host, disk.name()));
+                if !has_left && !self.may_go_without_blank_host(disk.name(), there.host) {
+                    return Err(cut_off_refusal(fleet, disk, there));
                 }
             }
         }

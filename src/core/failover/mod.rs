@@ -110,14 +110,29 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;
-    // DRBD does not keep the domU from running beside its restored self, so that host must be dead too.
-    if let Some(host) = facts.domu.silent_host_with_its_name(here) {
-        let fleet = facts.fleet;
+    // DRBD does not keep the domU from running beside its restored self or on an old copy, so those
+    // hosts must be dead too.
+    let fleet = facts.fleet;
+    let namesake = facts.domu.silent_host_with_its_name(here);
+    let mut holders = here
+        .disks
+        .iter()
+        .filter_map(|it| fleet.here.holder_of_old_copy(it.name()));
+    let holder = holders.find(|host| !fleet.has_answered(host));
+    for host in namesake.into_iter().chain(holder) {
         if !fleet.witnesses().is_empty() && fleet.probe_results_for(host).next().is_none() {
             return Ok(FailoverDecision::AskWitnesses(vec![host.clone()]));
         }
         dead_hosts::check_no_witness_reaches(fleet, host)?;
+    }
+    if let Some(host) = namesake {
         warnings.push(msg!("WARNING: {} has started a domU of this name on other disks. If that host is still running, the domU will run twice.", host));
+    }
+    if let Some(host) = holder {
+        warnings.push(msg!(
+            "WARNING: if {} is running the domU on its old copy, it will run twice.",
+            host
+        ));
     }
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {

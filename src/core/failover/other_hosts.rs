@@ -32,7 +32,6 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
             });
         }
     }
-    check_runs_on_no_old_copy(facts)?;
     for there in others {
         check_host(facts, there)?;
     }
@@ -46,25 +45,6 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
                 doubt.describe(),
                 [see],
             )));
-        }
-    }
-    Ok(())
-}
-
-/// A guest on a replica that `disk move` has given up passes for a namesake: it has a home of its
-/// own, and DRBD no longer joins the two disks.
-fn check_runs_on_no_old_copy(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
-    let inventories = facts.fleet.inventories();
-    for running in facts.domu.namesakes.iter().filter(|it| it.has_domain) {
-        for name in &facts.local.disks {
-            let mut former = inventories.iter().flat_map(|it| &it.former_replicas);
-            if running.resources.contains(name)
-                && former.any(|it| it.is_old_copy(name, &running.host))
-            {
-                let what = msg!("{} runs it on an old copy of DRBD {}", running.host, name);
-                let see = OwnCommand::StatusOfFleet.as_see();
-                return Err(FailoverRefusal::NotPermitted(Note::new(what, [see])));
-            }
         }
     }
     Ok(())

@@ -8,6 +8,7 @@ use super::domu::Domu;
 use super::hosts::{AnswerStatus, Fleet};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
+use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::last_primary::LastPrimary;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -129,7 +130,10 @@ impl Fleet {
             let mut with_replica = self.inventories().into_iter().filter(|other| {
                 other.host == standby.host || configured.is_some_and(|it| it.has_host(&other.host))
             });
-            if !with_replica.any(|other| claims(other, name)) {
+            // Between two moves, only the standby of its other disks has the guest in a list.
+            let inventories = self.inventories().into_iter();
+            let mut lists = inventories.filter_map(|it| it.received_lists.get(host));
+            if !with_replica.any(|other| claims(other, name)) && !lists.any(|it| wants(it, name)) {
                 unclaimed.push((name, host));
             }
         }
@@ -167,11 +171,15 @@ fn was_disk_of(standby: &Inventory, name: &ResourceName, domu: &DomuName) -> boo
 fn claims(inventory: &Inventory, name: &ResourceName) -> bool {
     let replica = inventory.replica(name);
     let mut in_configs = inventory.configs.iter().flat_map(|it| it.all_resources());
-    let lists = inventory.received_lists.values();
-    let mut records = lists.flat_map(|list| list.current_records());
     replica.is_some_and(|it| it.role == Role::Primary || it.peer_is_primary())
         || in_configs.any(|resource| resource == name)
-        || records.any(|(_, listed)| listed.should_run && listed.has_any_of(&[name]))
+        || inventory.received_lists.values().any(|it| wants(it, name))
+}
+
+/// Whether the list has a domU on this resource that should run.
+fn wants(list: &DomuList, name: &ResourceName) -> bool {
+    let mut records = list.current_records();
+    records.any(|(_, listed)| listed.should_run && listed.has_any_of(&[name]))
 }
 
 impl<'a> Domu<'a> {

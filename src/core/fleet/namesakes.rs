@@ -4,7 +4,7 @@
 //!
 //! A [`Domu`] is the guest of this host, or else that of the first host that has one.
 
-use super::{DiskOnHost, Domu, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::placement::{Placement, runner_passes_for_home};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
@@ -28,7 +28,7 @@ pub struct Namesake {
 impl Namesake {
     /// The guest of `other`, if it is not the one that `one` has under that name.
     pub(crate) fn on_other_host(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Namesake> {
-        separate(&mut [DomuOnHost::of(one), DomuOnHost::of(other)]).pop()
+        separate(&mut [DomuOnHost::of(one), DomuOnHost::of(other)], None).pop()
     }
 
     pub(crate) fn describe(&self) -> Message {
@@ -54,7 +54,7 @@ impl Namesake {
 }
 
 /// Takes the namesakes out of `hosts`, and returns them.
-pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
+pub(super) fn separate(hosts: &mut [DomuOnHost<'_>], fleet: Option<&Fleet>) -> Vec<Namesake> {
     let Some(first) = hosts
         .iter()
         .find(|on| !resources_of(on).is_empty())
@@ -62,8 +62,13 @@ pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
     else {
         return Vec::new();
     };
+    let is_other = |on: &DomuOnHost<'_>| {
+        has_only_other_disks(&first, on)
+            && !runs_on_old_copy(on, &first, fleet)
+            && !runs_on_old_copy(&first, on, fleet)
+    };
     let (with_other_disks, rest): (Vec<usize>, Vec<usize>) =
-        (0..hosts.len()).partition(|&at| has_only_other_disks(&first, &hosts[at]));
+        (0..hosts.len()).partition(|&at| is_other(&hosts[at]));
     if with_other_disks.is_empty() {
         return Vec::new();
     }
@@ -83,6 +88,17 @@ pub(super) fn separate(hosts: &mut [DomuOnHost<'_>]) -> Vec<Namesake> {
     // The one that runs matters most.
     namesakes.sort_by_key(|namesake| !namesake.has_domain);
     namesakes
+}
+
+/// Whether `one` runs the guest of `other` on a replica that `disk move` has given up. It has a home
+/// of its own there, and DRBD no longer joins the two disks.
+fn runs_on_old_copy(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>, fleet: Option<&Fleet>) -> bool {
+    let mut common = resources_of(one);
+    common.retain(|name| resources_of(other).contains(name));
+    let inventories = fleet.into_iter().flat_map(Fleet::inventories);
+    let mut records = inventories.flat_map(|it| &it.former_replicas);
+    !one.domains.is_empty()
+        && records.any(|it| common.iter().any(|name| it.is_old_copy(name, one.host)))
 }
 
 /// Whether the guest on `other` has another home than the one that the hosts `own` have.
@@ -148,7 +164,7 @@ impl Domu<'_> {
     /// Tells the namesakes apart in a domU that was made from snapshots. A recovery does not do
     /// that, because Xen would confuse the two domains all the same.
     pub(crate) fn without_namesakes(mut self) -> Self {
-        let namesakes = separate(&mut self.hosts);
+        let namesakes = separate(&mut self.hosts, self.fleet);
         Domu {
             namesakes,
             ..Domu::new(self.name, self.hosts, self.fleet)

@@ -249,9 +249,12 @@ impl DomuProblem {
             }
             Problem::OnlyOlderDisk(name, _) => vec![
                 attach_again(name),
-                Advice::Do(msg!(
-                    "Else shut the domU down, and choose between that data and a backup."
-                )),
+                // `status` then names the hosts with that older data.
+                Advice::If(
+                    msg!("the newer data cannot be rescued"),
+                    format!("{tool} destroy {domu}"),
+                ),
+                Advice::Then(OwnCommand::StatusOfFleet.to_string()),
             ],
             Problem::OnlyDiskDisconnected(name, peer) => vec![
                 Advice::bring_back(&peer.display_name),

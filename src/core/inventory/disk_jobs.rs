@@ -15,13 +15,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedDisk {
     #[serde(default)]
-    id: u32,
+    pub(crate) id: u32,
     pub(crate) resource: ResourceName,
     pub(crate) command: String,
     pub(crate) domus: Vec<DomuName>,
     pub(crate) sites: Vec<Site>,
     #[serde(default)]
     work: UnfinishedWork,
+    /// On the old host of a move: the present paths of its volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) old_volumes: Vec<String>,
 }
 
 /// Only a move is read. The work of `disk add` has a secret, which must not be sent.
@@ -37,6 +40,10 @@ struct UnfinishedMove {
 }
 
 impl UnfinishedDisk {
+    pub(crate) fn leaving_site(&self) -> Option<&Site> {
+        self.work.relocation.as_ref().map(|it| &it.from)
+    }
+
     fn is_cancelled(&self, hosts: &[&Inventory]) -> bool {
         hosts
             .iter()

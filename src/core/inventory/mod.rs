@@ -21,6 +21,7 @@ pub mod xendomains;
 
 pub use disk_jobs::UnfinishedDisk;
 pub(crate) use links::hosts_that_may_have_domus;
+pub(crate) use moved_disks::describe_split_disks;
 pub use problem::{HostProblem, ProblemKind};
 
 use crate::core::cluster::ClusterReport;

@@ -1,15 +1,16 @@
 //! What `disk move` means for the inventory of a host: old copies that do not count any more, and
 //! moves that are only half done.
 
-use super::{ConfigSummary, HostProblem, Inventory, ProblemKind, domu_of};
+use super::{ConfigSummary, HostProblem, Inventory, ProblemKind, UnfinishedDisk, domu_of};
 use crate::core::drbd::links::links;
-use crate::core::drbd::{Disk, ResourceConfig, Role};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
+use std::time::Duration;
 
 impl Inventory {
     pub(crate) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
@@ -47,6 +48,42 @@ impl Inventory {
     pub(crate) fn lacks_moved_disk(&self, name: &ResourceName) -> bool {
         let has_moved = self.former_replicas.iter().any(|it| it.resource == *name);
         (has_moved || self.has_unfinished_job(name)) && self.replica(name).is_none()
+    }
+
+    /// Whether a move has just taken the replica from this host, and left the disk to `other`. It
+    /// had nothing newer then, and cannot be promoted any more.
+    pub(crate) fn has_left_disk_to(&self, other: &HostName, name: &ResourceName) -> bool {
+        let is_its_move = |job: &UnfinishedDisk| {
+            job.resource == *name
+                && job.leaving_site().is_some_and(|it| it.host == self.host)
+                && job.sites.iter().any(|it| it.host.same_host(other))
+        };
+        self.read_errors.is_empty()
+            && self.replica(name).is_none()
+            && self.resource_config(name).is_none()
+            && self.unfinished_disks.iter().any(is_its_move)
+    }
+
+    /// Whether this host has a whole replica of a disk of that one.
+    pub(crate) fn is_standby_for(&self, other: &HostName, name: &ResourceName) -> bool {
+        self.replica(name).is_some_and(Replica::may_be_newest)
+            && self
+                .resource_config(name)
+                .is_some_and(|it| it.has_host(other))
+    }
+
+    /// The host that an unfinished move has left with an old copy of the disk.
+    pub(crate) fn holder_of_old_copy(&self, name: &ResourceName) -> Option<&HostName> {
+        let jobs = self
+            .unfinished_disks
+            .iter()
+            .filter(|it| it.resource == *name);
+        let mut holders = jobs.filter_map(|it| Some(&it.leaving_site()?.host));
+        holders.find(|host| {
+            self.former_replicas
+                .iter()
+                .any(|it| it.is_old_copy(name, host))
+        })
     }
 
     fn news_of(&self, record: &FormerReplica) -> Option<MoveNews> {
@@ -137,6 +174,58 @@ impl Inventory {
         problems
     }
 
+    /// Names the volumes that a move has left here, if none of the `hosts` reaches a whole replica.
+    pub(crate) fn last_copy_notes(&self, hosts: &[&Inventory]) -> Vec<Note> {
+        let mut notes = Vec::new();
+        for job in &self.unfinished_disks {
+            let name = &job.resource;
+            let mut replicas = hosts.iter().filter_map(|it| it.replica(name));
+            if replicas.all(Replica::reaches_no_usable_disk) {
+                let volumes = job.old_volumes.iter().enumerate();
+                notes.extend(volumes.filter_map(|it| self.last_copy_note(job, it, hosts)));
+            }
+        }
+        notes
+    }
+
+    fn last_copy_note(
+        &self,
+        job: &UnfinishedDisk,
+        (number, path): (usize, &String),
+        hosts: &[&Inventory],
+    ) -> Option<Note> {
+        let mut records = self
+            .former_replicas
+            .iter()
+            .filter(|it| it.resource == job.resource);
+        let since = records.find_map(|it| it.left_at)?;
+        let minutes = self.now.0.saturating_sub(since.0).div_ceil(60);
+        let what = msg!(
+            "the last whole copy of DRBD {} is {}, from before its move ({}, {} ago)",
+            job.resource,
+            path,
+            since,
+            humantime::format_duration(Duration::from_secs(minutes * 60)).to_string()
+        );
+        let disk: ResourceName = format!("{}-old{number}", job.resource).parse().ok()?;
+        let mut partners = hosts.to_vec();
+        partners.retain(|it| job.sites.iter().any(|site| site.host.same_host(&it.host)));
+        // The host whose disk has failed is the last choice.
+        let partner = partners.iter().max_by_key(|it| {
+            it.replica(&job.resource)
+                .is_none_or(Replica::has_lost_resync_source)
+        })?;
+        let add = OwnCommand::AddDiskFromImage(&disk, path, [&self.host, &partner.host]);
+        let add = add.as_fix_if(msg!("the newer data cannot be rescued"));
+        let start = msg!(
+            "Then put drbd:{} into the domU's config in the place of that disk, and start it.",
+            disk
+        );
+        let is_added = self.resource_config(&disk).is_some();
+        let advice = [add.on(&self.host), Advice::Do(start)];
+        Some(Note::new(what, advice.into_iter().skip(is_added.into())))
+    }
+
     /// The domUs of this host of which no other host has all disks.
     pub(crate) fn split_disk_problems(&self) -> Vec<HostProblem> {
         let mut problems = Vec::new();
@@ -199,11 +288,7 @@ impl Inventory {
                 });
             }
         }
-        let what = msg!(
-            "the disks of {} are on different standbys, so none can run it: {}",
-            config.domu,
-            Message::join(places, "; ")
-        );
+        let what = describe_split_disks(&config.domu, places);
         let advice = Advice::If(
             msg!("{} is to be its standby", target),
             join(commands, " && "),
@@ -215,4 +300,12 @@ impl Inventory {
             config.resources.iter().all(is_source).then_some(advice),
         ))
     }
+}
+
+pub(crate) fn describe_split_disks(domu: &DomuName, places: Vec<Message>) -> Message {
+    msg!(
+        "the disks of {} are on different standbys, so none can run it: {}",
+        domu,
+        Message::join(places, "; ")
+    )
 }

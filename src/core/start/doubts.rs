@@ -28,6 +28,8 @@ pub enum DiskDoubt {
     OldCopy(FormerReplica),
     /// The record that would tell of such a move is unreadable, as this note says.
     MaybeOldCopy(Note),
+    /// Only this host, which gives no answer, could rule out what the sentence says.
+    Unanswered(HostName, Message),
     /// The domU has last run on that host, whose replica may differ from the one here.
     Unverified(ResourceName, HostName),
     /// The replica of that host may differ, and no record tells on which the domU has last run.
@@ -42,7 +44,7 @@ pub enum DiskDoubt {
     FenceMayStand(HostName),
     /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
     /// So the disk may hold that old data.
-    UnreadGeneration { why: String },
+    UnreadGeneration { why: Message },
 }
 
 impl DiskDoubt {
@@ -86,6 +88,7 @@ impl DiskDoubt {
                 host,
                 name
             ),
+            DiskDoubt::Unanswered(host, why) => msg!("{} does not answer, and {}", host, why),
             DiskDoubt::DiskOfOther(why) => why.clone(),
             DiskDoubt::OtherVolume(path) => {
                 msg!("it last ran on {}, which its config here lacks", path)
@@ -173,7 +176,9 @@ impl DiskDoubt {
         match self {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
-            DiskDoubt::DiskOfOther(_) | DiskDoubt::UnlistedDisk(..) => is_named_in_failover,
+            DiskDoubt::DiskOfOther(_) | DiskDoubt::UnlistedDisk(..) | DiskDoubt::Unanswered(..) => {
+                is_named_in_failover
+            }
             // Any other start has no better replica, or has just run on this one.
             DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
                 cause != StartCause::Operator && !cause.is_automatic()
@@ -232,6 +237,11 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
             return Some(Note::new(doubt.describe(), advice));
         }
         DiskDoubt::UnlistedDisk(peer, _) => OwnCommand::Ping(peer.as_str()).as_see(),
+        DiskDoubt::Unanswered(host, _) => {
+            let ping = OwnCommand::Ping(host.as_str()).as_see();
+            let advice = [ping, Advice::failover_if_dead(host, facts.domu)];
+            return Some(Note::new(doubt.describe(), advice));
+        }
         DiskDoubt::MaybeOldCopy(why) => {
             return Some(Note::new(doubt.describe(), why.advice.clone()));
         }

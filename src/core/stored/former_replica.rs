@@ -6,6 +6,7 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::stored::status_file::Moment;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
@@ -36,6 +37,9 @@ pub struct FormerReplica {
     /// The hosts of the resource. Only the record of a host about itself has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub now_on: Vec<HostName>,
+    /// When the replica left DRBD. Only its own host notes that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_at: Option<Moment>,
 }
 
 /// What a former host hears of a move.
@@ -59,6 +63,7 @@ impl FormerReplica {
             is_retired: false,
             may_be_newer: false,
             now_on: Vec::new(),
+            left_at: None,
         }
     }
 

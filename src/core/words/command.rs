@@ -46,6 +46,7 @@ pub(crate) enum OwnCommand<'a> {
         from: &'a HostName,
         to: Option<&'a HostName>,
     },
+    AddDiskFromImage(&'a ResourceName, &'a str, [&'a HostName; 2]),
     GrowDisk(&'a ResourceName, Size),
     /// The name is that of a disk, or `ALL`.
     RebuildDisk(&'a str, &'a HostName),
@@ -142,6 +143,12 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::MoveDisk { name, from, to } => {
                 write!(f, "xen-migrate disk move {name} --from {from}")?;
                 write_each(f, "--to", to.as_slice())
+            }
+            OwnCommand::AddDiskFromImage(name, image, [first, second]) => {
+                write!(
+                    f,
+                    "xen-migrate disk add {name} --image {image} --on {first},{second}"
+                )
             }
             OwnCommand::GrowDisk(name, size) => {
                 write!(f, "xen-migrate disk grow {name} --size {}", size.exactly())

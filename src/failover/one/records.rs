@@ -13,6 +13,7 @@ use crate::failover::declare::save_declaration;
 use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;
 use crate::host::placement;
+use crate::host::store::domu_notes;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
 
@@ -29,6 +30,7 @@ pub(super) fn record_start(
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept_old_data_on_all_hosts(context, &domu);
     }
+    domu_notes::record(&domu.name).forget_lost_change(context.system);
     // The stop mark comes before the takeover, which is kept in the same file. If that file is
     // damaged, only writing a mark replaces it.
     let command = placement::stop_or_start_command(context, domu.here().host);

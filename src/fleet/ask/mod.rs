@@ -33,7 +33,6 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
-use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::domu_notes;
 use crate::system::System;
 use std::slice;
@@ -180,21 +179,17 @@ pub(crate) fn ask_with_optional_hosts(
     for host in optional_hosts.iter().chain(&remembered_hosts) {
         add_host(&mut asked_first, host);
     }
-    for former in &here.former_replicas {
-        if former.may_run_a_domu(&here.host) {
-            add_host(&mut asked_first, &former.host);
-        }
+    for former in old_copies::possible_runners(system, &here.host, Vec::new) {
+        add_host(&mut asked_first, &former.host);
     }
-    let has_lost_former_replicas = FORMER_REPLICAS.read(system).is_err();
     let mut peers = Peers::new(system, &here.host);
     let all_answers =
         transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {
             let remembered_there = there.remembered.other_hosts(&there.host);
             let mut named = [there.known_hosts(), remembered_there].concat();
-            for former in &there.former_replicas {
-                if has_lost_former_replicas && former.may_run_a_domu(&here.host) {
-                    add_host(&mut named, &former.host);
-                }
+            let of_peer = || there.former_replicas.clone();
+            for former in old_copies::possible_runners(system, &here.host, of_peer) {
+                add_host(&mut named, &former.host);
             }
             named
         });

@@ -134,7 +134,9 @@ impl<'a> FileAudit<'a> {
     }
 
     fn check_record<T: DeserializeOwned>(&mut self, record: &Record<T>) {
-        if let Some(file) = record.audited_as() {
+        if let Some(file) = record.audited_as()
+            && record.read(self.system).is_err()
+        {
             self.check_json::<T>(file.clone(), &record.path_in_use(self.system));
         }
     }

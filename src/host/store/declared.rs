@@ -16,9 +16,9 @@ pub(crate) const FORMER_REPLICAS: Record<Vec<FormerReplica>> = Record::new(
     "/var/lib/xen-migrate/former-replicas.json",
     Rules {
         lock: Some("former-replicas"),
-        if_full: IfFull::SpareFile,
+        if_full: IfFull::KeepTwice,
         audit: Some(OwnFile::FormerReplicas),
-        damage: Damage::Forbids,
+        damage: Damage::UsesDuplicate,
     },
 );
 

@@ -1,11 +1,15 @@
 //! Stores the unfinished jobs of `xen-migrate disk`, each in a file. Only that verb knows all of
 //! their contents.
 
+use crate::core::disk::volume::VolumeName;
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::system::System;
 use serde::de::DeserializeOwned;
+use std::path::Path;
 
 pub(super) const FOLDER: &str = "/var/lib/xen-migrate/disk-jobs";
 
@@ -44,6 +48,24 @@ pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn System) -> Vec<T> {
         .iter()
         .filter_map(|name| record(name).known(system))
         .collect()
+}
+
+/// The jobs for an inventory. A move renames the volumes of its old host on the way.
+pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<UnfinishedDisk> {
+    let mut jobs: Vec<UnfinishedDisk> = read_all(system);
+    for job in &mut jobs {
+        let own = job
+            .leaving_site()
+            .filter(|it| it.host.same_host(us))
+            .cloned();
+        for volume in own.into_iter().flat_map(|it| it.volumes) {
+            let renamed = VolumeName::of_path(&volume.disk).map(|it| it.left_behind(job.id).path());
+            let mut paths = renamed.into_iter().chain([volume.disk]);
+            job.old_volumes
+                .extend(paths.find(|it| system.resolve(Path::new(it)).is_ok()));
+        }
+    }
+    jobs
 }
 
 /// The spare file is enough, because a full disk may be the very reason to cancel.

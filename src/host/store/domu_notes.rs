@@ -6,27 +6,26 @@
 //! [`crate::host::placement`].
 //!
 //! A file that cannot be read is not overwritten, except to save a stop mark. Saving a takeover
-//! fails, and other changes are dropped without an error; see [`update`].
+//! fails, and other changes are dropped without an error; see [`update_with`].
 
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::notes::{
     AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover,
 };
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName, unique};
-use crate::host::store::record::{Damage, IfFull, Record, Rules, SPARE_FOLDER, owners};
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::system::System;
 use std::collections::BTreeMap;
 
 pub(super) const FOLDER: &str = "/var/lib/xen-migrate/domus";
-const COPY_ENDING: &str = ".abandoned";
 
 // The file as a whole.
 
-pub(super) fn record(domu: &DomuName) -> Record<DomuNotes> {
+pub(crate) fn record(domu: &DomuName) -> Record<DomuNotes> {
     let rules = Rules {
         lock: Some("notes"),
-        if_full: IfFull::KeepOld,
+        if_full: IfFull::KeepTwice,
         audit: Some(OwnFile::DomuNotes(domu.clone())),
         damage: Damage::Forbids,
     };
@@ -39,39 +38,28 @@ pub(in crate::host) fn read(system: &dyn System, domu: &DomuName) -> Result<Domu
     Ok(notes.unwrap_or_default())
 }
 
-/// A second copy of the abandoned data. Unlike a mark, no operator can supply that again if the
-/// notes are damaged or cannot be saved.
-fn copy(domu: &DomuName) -> Record<DomuNotes> {
-    let rules = Rules {
-        lock: Some("notes"),
-        if_full: IfFull::SpareFile,
-        ..Rules::CACHE
-    };
-    Record::at(format!("{FOLDER}/{domu}{COPY_ENDING}"), rules)
-}
-
-/// What is known of the notes. Of damaged ones that is the abandoned data. The inventory reports
-/// them, as `damaged_marks`.
+/// What is known of the notes. Of damaged ones that is the abandoned data and the forks, which
+/// unlike a mark no operator can supply again. The inventory reports them, as `damaged_marks`.
 pub(in crate::host) fn known(system: &dyn System, domu: &DomuName) -> DomuNotes {
-    let mut notes = record(domu).known_entries(system);
-    for old in copy(domu).known_entries(system).abandoned {
-        if !notes.abandoned.contains(&old) {
-            notes.abandoned.push(old);
+    read(system, domu).unwrap_or_else(|_| {
+        let duplicate = record(domu).known_entries(system);
+        DomuNotes {
+            abandoned: duplicate.abandoned,
+            forks: duplicate.forks,
+            ..DomuNotes::default()
         }
-    }
-    notes
+    })
 }
 
-/// Saves for good the abandoned data that a full disk has refused, if that is possible by now.
-pub(crate) fn save_spares(system: &dyn System) {
-    for domu in owners(system, SPARE_FOLDER, COPY_ENDING) {
-        copy(&domu).save_spare(system);
+pub(crate) fn mend_all(system: &dyn System) {
+    for domu in owners(system, FOLDER, ".json") {
+        record(&domu).mend(system);
     }
 }
 
 /// The notes of all domUs, as far as they can be read.
 fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
-    let with_notes = |domu| record(&domu).known(system).map(|notes| (domu, notes));
+    let with_notes = |domu: DomuName| read(system, &domu).ok().map(|notes| (domu, notes));
     owners(system, FOLDER, ".json")
         .into_iter()
         .filter_map(with_notes)
@@ -88,27 +76,37 @@ pub(crate) fn read_errors<'a>(
         .collect()
 }
 
-/// Changes the notes under a lock.
-///
-/// A file that cannot be read may have a mark that keeps the domU off. So it is replaced only by a
-/// change that sets a mark. Any other change is dropped, without an error.
+/// For a change that needs no spare file: its caller hears that it has failed, or repeats it.
 fn update(
     system: &dyn System,
     domu: &DomuName,
     change: impl FnOnce(&mut DomuNotes),
 ) -> Result<(), Message> {
+    update_with(system, domu, IfFull::KeepOld, change)
+}
+
+/// Changes the notes under a lock.
+///
+/// A file that cannot be read may have a mark that keeps the domU off. So it is replaced only by a
+/// change that sets a mark. Any other change goes only to its duplicate.
+fn update_with(
+    system: &dyn System,
+    domu: &DomuName,
+    if_full: IfFull,
+    change: impl FnOnce(&mut DomuNotes),
+) -> Result<(), Message> {
     let record = record(domu);
     if record.read(system).is_ok() {
-        return record.update(system, change);
+        return record.update_with(system, if_full, change);
     }
     let _lock = record.lock(system)?;
     // Another process may have replaced the file meanwhile.
-    let mut notes = record.known_entries(system);
+    let mut notes = known(system, domu);
     change(&mut notes);
-    if notes.mark.is_none() {
-        return Ok(());
+    match record.duplicate() {
+        Some(duplicate) if notes.mark.is_none() => duplicate.update(system, |it| *it = notes),
+        _ => record.save(system, &notes),
     }
-    record.save(system, &notes)
 }
 
 /// Replaces all notes of a domU by `kept`. `forget` uses this to keep no more than a stop mark.
@@ -117,13 +115,12 @@ pub(crate) fn replace_all(
     domu: &DomuName,
     kept: DomuNotes,
 ) -> Result<(), Message> {
-    copy(domu).remove(system)?;
+    record(domu).forget_lost_change(system);
     update(system, domu, |notes| *notes = kept)
 }
 
 /// Removes the notes of a domU, even if they cannot be read.
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    copy(domu).remove(system)?;
     record(domu).remove(system)
 }
 
@@ -237,24 +234,14 @@ pub(super) fn set_received_config(
 
 // Abandoned data. It is called *old data* when a disk of the domU turns out to hold it.
 
-/// Changes the notes and the [`copy`], each even if the other fails.
-fn update_abandoned(
-    system: &dyn System,
-    domu: &DomuName,
-    change: impl Fn(&mut DomuNotes),
-) -> Result<(), Message> {
-    let copied = copy(domu).update(system, &change);
-    update(system, domu, &change).and(copied)
-}
-
 /// Notes which data a failover leaves behind.
 pub(crate) fn save_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
     abandoned: AbandonedData,
 ) -> Result<(), Message> {
-    update_abandoned(system, domu, |notes| {
-        notes.add_abandoned_data(abandoned.clone())
+    update_with(system, domu, IfFull::KeepTwice, |notes| {
+        notes.add_abandoned_data(abandoned)
     })
 }
 
@@ -281,7 +268,7 @@ pub(in crate::host) fn forget_abandoned_data_of(
         notes.abandoned.retain(|old| old.resource != *resource);
         notes.forks.retain(|it| it.common.resource != *resource);
     };
-    if let Err(why) = update_abandoned(system, domu, forget) {
+    if let Err(why) = update(system, domu, forget) {
         system.log(&why.english());
     }
 }
@@ -291,18 +278,14 @@ pub(crate) fn forget_all_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), Message> {
-    update_abandoned(system, domu, |notes| {
+    update(system, domu, |notes| {
         notes.abandoned.clear();
         notes.forks.clear();
     })
 }
 
 pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
-    let mut domus: Vec<DomuName> = owners(system, FOLDER, ".json");
-    for folder in [FOLDER, SPARE_FOLDER] {
-        domus.extend(owners::<DomuName>(system, folder, COPY_ENDING));
-    }
-    unique(domus)
+    owners::<DomuName>(system, FOLDER, ".json")
         .iter()
         .flat_map(|domu| known(system, domu).abandoned)
         .collect()
@@ -315,11 +298,11 @@ pub(in crate::host) fn set_fork(
     resource: &ResourceName,
     fork: Option<DataFork>,
 ) {
-    let known = read(system, domu).unwrap_or_default().forks;
-    if known.into_iter().find(|it| it.common.resource == *resource) == fork {
+    let forks = known(system, domu).forks;
+    if forks.into_iter().find(|it| it.common.resource == *resource) == fork {
         return;
     }
-    let saved = update(system, domu, |notes| {
+    let saved = update_with(system, domu, IfFull::KeepTwice, |notes| {
         notes.forks.retain(|it| it.common.resource != *resource);
         notes.forks.extend(fork);
     });

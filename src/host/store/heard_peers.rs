@@ -36,7 +36,11 @@ pub(crate) fn take(
     // If the file stays, it can only prevent a promotion.
     let _ = delete(system, &path);
     let peer = String::from_utf8_lossy(&name?).parse::<HostName>();
-    peer.map(Some).map_err(|why| msg!("{}: {}", path, why))
+    let unnamed = msg!(
+        "a host that was called dead has responded, and {} could not take its name",
+        path
+    );
+    peer.map(Some).map_err(|_| unnamed)
 }
 
 #[cfg(test)]

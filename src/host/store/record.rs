@@ -6,11 +6,13 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::host::act::services::{delete, exists, read, write};
 use crate::host::observe::hostname;
 use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::write_probe;
 use crate::msg;
 use crate::system::{LockGuard, System};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 use std::path::Path;
 use std::str::FromStr;
@@ -18,7 +20,7 @@ use std::time::Duration;
 
 const LOCK_WAIT: Duration = Duration::from_secs(10);
 
-pub(super) const SPARE_FOLDER: &str = "/run/xen-migrate";
+const STATE_FOLDER: &str = "/var/lib/xen-migrate/";
 
 pub(crate) struct Record<T> {
     path: Cow<'static, str>,
@@ -46,6 +48,10 @@ pub(crate) enum IfFull {
     SpareFile,
     /// Likewise, but a reboot leaves no record.
     SpareFileOnly,
+    /// For a safeguard that nobody could supply again. A second spare file in `/etc/xen` outlasts a
+    /// reboot, or is left empty to tell of a [`Record::lost_change`]. Against damage, the record
+    /// also has a duplicate.
+    KeepTwice,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +61,8 @@ pub(crate) enum Damage {
     /// The file may have held a reason to refuse. So no update replaces it, and whoever gives a
     /// permission must heed the error of [`Record::read`].
     Forbids,
+    /// Likewise, but only if the duplicate cannot take the file's place.
+    UsesDuplicate,
 }
 
 impl Rules {
@@ -89,17 +97,37 @@ impl<T> Record<T> {
         self.rules.audit.as_ref()
     }
 
-    fn spare_path(&self) -> Option<String> {
-        let (_, name) = self.path.rsplit_once('/')?;
-        matches!(
-            self.rules.if_full,
-            IfFull::SpareFile | IfFull::SpareFileOnly
-        )
-        .then(|| format!("{SPARE_FOLDER}/{name}"))
+    pub(super) fn duplicate(&self) -> Option<Record<T>> {
+        (self.rules.if_full == IfFull::KeepTwice)
+            .then(|| Record::at(format!("{}.copy", self.path), Rules::CACHE))
     }
 
-    pub(crate) fn spare_in_use(&self, system: &dyn System) -> Option<String> {
-        self.spare_path().filter(|spare| exists(system, spare))
+    pub(super) fn spare_in_use(&self, system: &dyn System) -> Option<String> {
+        let [until_reboot, lasting] = spare_paths(&self.path);
+        match self.rules.if_full {
+            IfFull::KeepOld | IfFull::RemoveOld => None,
+            _ if exists(system, &until_reboot) => Some(until_reboot),
+            IfFull::KeepTwice if is_empty(system, &lasting) == Some(false) => Some(lasting),
+            _ => None,
+        }
+    }
+
+    /// Whether a reboot would lose a change, and leave no sign of that.
+    pub(crate) fn is_only_in_memory(&self, system: &dyn System) -> bool {
+        let [until_reboot, lasting] = spare_paths(&self.path);
+        exists(system, &until_reboot) && !exists(system, &lasting)
+    }
+
+    /// The empty file that tells of a change which a reboot has lost.
+    pub(crate) fn lost_change(&self, system: &dyn System) -> Option<String> {
+        let [until_reboot, lasting] = spare_paths(&self.path);
+        (is_empty(system, &lasting)? && !exists(system, &until_reboot)).then_some(lasting)
+    }
+
+    pub(crate) fn forget_lost_change(&self, system: &dyn System) {
+        if let Some(sign) = self.lost_change(system) {
+            let _ = delete(system, &sign);
+        }
     }
 
     pub(super) fn path_in_use(&self, system: &dyn System) -> String {
@@ -124,12 +152,21 @@ impl<T> Record<T> {
 
     pub(crate) fn remove(&self, system: &dyn System) -> Result<(), Message> {
         delete(system, &self.path)?;
-        self.remove_spare(system)
+        self.forget_lost_change(system);
+        self.remove_spares(system)?;
+        self.duplicate().map_or(Ok(()), |it| it.remove(system))
     }
 
-    fn remove_spare(&self, system: &dyn System) -> Result<(), Message> {
-        self.spare_in_use(system)
-            .map_or(Ok(()), |spare| delete(system, &spare))
+    fn remove_spares(&self, system: &dyn System) -> Result<(), Message> {
+        if self.spare_in_use(system).is_some() {
+            for spare in spare_paths(&self.path)
+                .iter()
+                .filter(|it| exists(system, it))
+            {
+                delete(system, spare)?;
+            }
+        }
+        Ok(())
     }
 
     /// Follows up on the attempt to make `text` the content, and returns its error.
@@ -141,25 +178,64 @@ impl<T> Record<T> {
         if_full: IfFull,
     ) -> Result<(), Message> {
         if stored.is_ok() {
-            return self.remove_spare(system);
+            if let Some(duplicate) = self.duplicate()
+                && (!exists(system, &self.path)
+                    || write(system, &duplicate.path, text.as_bytes()).is_err())
+            {
+                let _ = duplicate.remove(system);
+            }
+            return self.remove_spares(system);
         }
         if matches!(if_full, IfFull::RemoveOld | IfFull::SpareFileOnly) {
             let _ = delete(system, &self.path);
         }
-        if if_full != IfFull::KeepOld
-            && let Some(spare) = self.spare_path()
-            && write(system, &spare, text.as_bytes()).is_err()
+        let [until_reboot, lasting] = spare_paths(&self.path);
+        if !matches!(if_full, IfFull::KeepOld | IfFull::RemoveOld)
+            && write(system, &until_reboot, text.as_bytes()).is_err()
             && if_full == IfFull::SpareFileOnly
         {
-            let _ = delete(system, &spare);
+            let _ = delete(system, &until_reboot);
+        }
+        if if_full == IfFull::KeepTwice && write(system, &lasting, text.as_bytes()).is_err() {
+            // A full disk still takes an empty file.
+            let _ = write(system, &lasting, b"");
         }
         stored
     }
 }
 
+fn spare_paths(path: &str) -> [String; 2] {
+    let name = path.trim_start_matches(STATE_FOLDER).replace('/', "-");
+    [
+        format!("/run/xen-migrate/{name}"),
+        format!("/etc/xen/.unsaved-{name}"),
+    ]
+}
+
+/// `None`: there is no such file.
+fn is_empty(system: &dyn System, path: &str) -> Option<bool> {
+    let text = read(system, path).transpose()?;
+    Some(text.is_ok_and(|it| it.is_empty()))
+}
+
+/// Whether not even [`Record::lost_change`] could tell of a change, as on a read-only host.
+pub(crate) fn is_nothing_writable(system: &dyn System) -> bool {
+    write_probe::why_unwritable(system, STATE_FOLDER).is_some()
+        && !write_probe::takes_empty_file(system, "/etc/xen")
+}
+
 impl<T: DeserializeOwned> Record<T> {
     /// `None`: there is no such record. The error says why it is unreadable, and what to do.
     pub(crate) fn read(&self, system: &dyn System) -> Result<Option<T>, Note> {
+        match self.read_file(system) {
+            Err(why) if self.rules.damage == Damage::UsesDuplicate => {
+                self.known(system).map(Some).ok_or(why)
+            }
+            content => content,
+        }
+    }
+
+    fn read_file(&self, system: &dyn System) -> Result<Option<T>, Note> {
         let path = self.path_in_use(system);
         let unreadable = |what| Note::new(what, self.audited_as().map(|file| file.advice(&path)));
         let Some(bytes) = read(system, &path).map_err(unreadable)? else {
@@ -171,9 +247,10 @@ impl<T: DeserializeOwned> Record<T> {
         }
     }
 
-    /// The content, if it can be read. No permission may rest on `None`.
+    /// The content, if it or its duplicate can be read. No permission may rest on `None`.
     pub(crate) fn known(&self, system: &dyn System) -> Option<T> {
-        self.read(system).ok()?
+        self.read_file(system)
+            .unwrap_or_else(|_| self.duplicate()?.known(system))
     }
 }
 
@@ -205,11 +282,17 @@ impl<T: Serialize + DeserializeOwned + Default + Clone + PartialEq> Record<T> {
         self.known(system).unwrap_or_default()
     }
 
-    /// Saves for good what only the spare file has, if that is possible by now.
-    pub(crate) fn save_spare(&self, system: &dyn System) {
-        if self.spare_in_use(system).is_some() {
+    /// Saves for good what only a spare file has, and makes the file and its duplicate alike, if
+    /// that is possible by now.
+    pub(crate) fn mend(&self, system: &dyn System) {
+        if self.needs_mending(system) {
             let _ = self.update_with(system, IfFull::KeepOld, |_| {});
         }
+    }
+
+    fn needs_mending(&self, system: &dyn System) -> bool {
+        let differs = |it: Record<T>| it.known(system) != self.read_file(system).ok().flatten();
+        self.spare_in_use(system).is_some() || self.duplicate().is_some_and(differs)
     }
 
     pub(crate) fn update(
@@ -230,11 +313,11 @@ impl<T: Serialize + DeserializeOwned + Default + Clone + PartialEq> Record<T> {
         let _lock = self.lock(system)?;
         let before = match self.rules.damage {
             Damage::CountsAsAbsent => self.known_entries(system),
-            Damage::Forbids => self.require(system)?,
+            Damage::Forbids | Damage::UsesDuplicate => self.require(system)?,
         };
         let mut after = before.clone();
         change(&mut after);
-        if after == before && self.spare_in_use(system).is_none() {
+        if after == before && !self.needs_mending(system) {
             return Ok(());
         }
         let text = serde_json::to_string(&after)?;
@@ -256,11 +339,21 @@ pub(crate) fn refusal(system: &dyn System, why: Note) -> Message {
     Note::new(why.what, why.advice.into_iter().map(|it| it.on(&us))).to_message()
 }
 
-/// The domUs, hosts or resources that have a file such as `web.json` in a folder.
+/// The domUs, hosts or resources that have a file such as `web.json` in a folder, or a spare
+/// file for it.
 pub(super) fn owners<N: FromStr>(system: &dyn System, folder: &str, ending: &str) -> Vec<N> {
-    let files = system.list(Path::new(folder)).unwrap_or_default();
-    let names = files.iter().filter_map(|file| file.strip_suffix(ending));
-    names.filter_map(|name| name.parse().ok()).collect()
+    let in_folder = format!("{folder}/");
+    let mut names = BTreeSet::new();
+    for beginning in spare_paths(&in_folder).iter().chain([&in_folder]) {
+        let (folder, prefix) = beginning.rsplit_once('/').unwrap_or_default();
+        let files = system.list(Path::new(folder)).unwrap_or_default();
+        let own = files.iter().filter_map(|file| file.strip_prefix(prefix));
+        names.extend(
+            own.filter_map(|file| file.strip_suffix(ending))
+                .map(String::from),
+        );
+    }
+    names.iter().filter_map(|name| name.parse().ok()).collect()
 }
 
 #[cfg(test)]
@@ -327,7 +420,7 @@ mod tests {
 
         fs::remove_file(&folder).unwrap();
         fs::rename(&aside, &folder).unwrap();
-        record.save_spare(&system);
+        record.mend(&system);
         assert_eq!(record.spare_in_use(&system), None);
         assert_eq!(record.read(&system), Ok(Some(vec![1, 3])));
     }

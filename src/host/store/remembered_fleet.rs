@@ -13,7 +13,7 @@ const RECORD: Record<RememberedFleet> = Record::new(
     "/var/lib/xen-migrate/fleet.json",
     Rules {
         lock: None,
-        if_full: IfFull::SpareFile,
+        if_full: IfFull::KeepTwice,
         audit: None,
         damage: Damage::CountsAsAbsent,
     },
@@ -23,8 +23,9 @@ pub(crate) fn read(system: &dyn System) -> RememberedFleet {
     RECORD.known_entries(system)
 }
 
+/// Whether the file is damaged, and has no duplicate.
 pub(crate) fn is_damaged(system: &dyn System) -> bool {
-    RECORD.read(system).is_err()
+    RECORD.read(system).is_err() && RECORD.known(system).is_none()
 }
 
 /// Changes the records, and returns them. A failure to save them is ignored.

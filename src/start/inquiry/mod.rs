@@ -15,18 +15,19 @@ mod marks;
 mod under_lock;
 
 use crate::core::fleet::Fleet;
+use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
+use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
+use crate::host::old_copies;
 use crate::host::peers::{PeerState, Peers};
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::declared::FORMER_REPLICAS;
-use crate::host::store::remembered_fleet;
 use crate::peer::PeerFault;
 use crate::peer::ssh::SshFailure;
 use crate::system::System;
@@ -160,7 +161,9 @@ impl StartInquiry {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
-        let hosts = hosts_to_ask(system, host_state, planned);
+        let of_peers = || self.moves_known_to_peers(system, host_state);
+        let former = old_copies::possible_runners(system, &host_state.host, of_peers);
+        let hosts = hosts_to_ask(host_state, planned, &former);
         self.check_own_declarations(system, host_state, &resources);
         // An absent host may have no config that names these.
         let mut cut_off = Vec::from_iter(own_resources_of(&planned.disks).into_iter().cloned());
@@ -189,6 +192,19 @@ impl StartInquiry {
             // Only `ask_under_lock` looks for that.
             name_taken_by: None,
         }
+    }
+
+    fn moves_known_to_peers(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+    ) -> Vec<FormerReplica> {
+        let mut hosts = inventory::peers(host_state);
+        hosts.retain(|host| self.peers.has_key() && self.is_worth_asking(host));
+        let all_domus = [InventoryScope::default()];
+        let answers = self.peers.inventories(system, &hosts, &all_domus, &[]);
+        let inventories = answers.into_iter().flat_map(|(_, answer)| answer);
+        inventories.flat_map(|it| it.former_replicas).collect()
     }
 
     /// Those of `hosts` from which there is no snapshot, for whatever reason.
@@ -273,22 +289,13 @@ impl StartInquiry {
 /// The peers of this host, the hosts that may run the domU on an old copy, and those without a disk
 /// that may run it on a shared resource.
 fn hosts_to_ask(
-    system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
+    old_copies: &[FormerReplica],
 ) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
-    let records = FORMER_REPLICAS.require(system);
-    if records.is_err() {
-        // Any host may have an old copy.
-        for host in remembered_fleet::read(system).other_hosts(&host_state.host) {
-            add_host(&mut hosts, &host);
-        }
-    }
-    for former in records.unwrap_or_default() {
-        if former.may_run_a_domu(&host_state.host)
-            && all_resources_of(&planned.disks).contains(&&former.resource)
-        {
+    for former in old_copies {
+        if all_resources_of(&planned.disks).contains(&&former.resource) {
             add_host(&mut hosts, &former.host);
         }
     }

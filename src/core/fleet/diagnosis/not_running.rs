@@ -18,8 +18,11 @@ use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::HostName;
 use crate::msg;
+use std::slice;
 
 impl<'a> Domu<'a> {
     /// The problem of a domU that has no domain on `on`, and whose state file there does not say
@@ -180,9 +183,23 @@ impl<'a> Domu<'a> {
                 each.problem = Problem::StoppedOnOldData(old.clone());
             } else if let Some(why) = self.on(&each.host).and_then(DomuOnHost::start_refusal) {
                 let what = msg!("stopped, and cannot start: {}", why.what);
-                each.problem = Problem::DiskMissing(Note::new(what, why.advice));
+                let sound = self.failover_to_sound_replica(&each.host);
+                let advice = sound.map_or(why.advice, |it| vec![it]);
+                each.problem = Problem::DiskMissing(Note::new(what, advice));
             }
         }
+    }
+
+    /// A host with a failed disk cannot see which of the others a verify has doubted.
+    fn failover_to_sound_replica(&self, failed: &HostName) -> Option<Advice> {
+        let plan = self.fleet?.plan_on_good_replicas(slice::from_ref(self));
+        let best = self.on(plan.host_of(&self.name)?)?;
+        let is_worse =
+            |on: &DomuOnHost<'_>| on.can_start() && on.doubted_kib() > best.doubted_kib();
+        let failover =
+            OwnCommand::failover(&self.name).as_fix_if(msg!("the failed disk has no newer data"));
+        (self.is_down_for_disks_of(failed) && self.hosts.iter().any(is_worse))
+            .then(|| failover.on(best.host))
     }
 
     /// The record of the old data that a disk of the domU holds, if one does. That is the data

@@ -39,6 +39,14 @@ impl<'a> Domu<'a> {
         let Some(host) = link.host() else {
             return false;
         };
+        // The unfinished move is reported, and a third replica lets the domU start.
+        let there = self.fleet.and_then(|fleet| fleet.inventory_of(host));
+        if there.is_some_and(|it| it.has_left_disk_to(on.host, disk.name()))
+            && link.is_outdated()
+            && disk.second_up_to_date_link().is_some()
+        {
+            return true;
+        }
         match self.answer_status(host) {
             // That host is the problem, and is reported once for all domUs.
             AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => true,

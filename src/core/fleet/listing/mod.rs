@@ -73,7 +73,7 @@ impl Fleet {
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
-        let namesakes = namesakes::separate(&mut hosts);
+        let namesakes = namesakes::separate(&mut hosts, Some(self));
         let known_disks: Vec<DiskOnHost<'a>> = hosts
             .iter()
             .flat_map(|on_host| on_host.disks.clone())

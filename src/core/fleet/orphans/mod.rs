@@ -99,7 +99,14 @@ impl Orphans {
                 }
                 OrphanCase::KeptOff(mark) => orphans.kept_off.push((orphan, mark)),
                 OrphanCase::MaybeKeptOff(why) => orphans.maybe_kept_off.push((orphan, why)),
-                OrphanCase::Skipped(reason) => orphans.skipped.push((orphan, reason)),
+                OrphanCase::Skipped(mut reason) => {
+                    if matches!(reason, SkipReason::OtherDisks(_))
+                        && let Some(moves) = standby.and_then(|it| domu.uniting_moves(it, dead))
+                    {
+                        reason = SkipReason::Refused(moves);
+                    }
+                    orphans.skipped.push((orphan, reason));
+                }
             }
         }
         for (domu, orphan) in awaiting_autostart {

@@ -139,8 +139,8 @@ impl<'a> Domu<'a> {
     }
 
     /// What the domU needs of these hosts. They are preferred in the order of its entry, but those
-    /// that are about to go down come last. Where its config tells no memory, `unknown_mib` counts.
-    /// `None` if there is no host.
+    /// that a verify has doubted, or that are about to go down, come last. Where its config tells no
+    /// memory, `unknown_mib` counts. `None` if there is no host.
     pub(in crate::core::fleet) fn room_request(
         &self,
         mut hosts: Vec<HostName>,
@@ -167,7 +167,8 @@ impl<'a> Domu<'a> {
             let may_go_down = self
                 .inventory_for_failover(host)
                 .is_some_and(|there| there.maintenance.is_some() || there.may_go_down);
-            (may_go_down, position.unwrap_or(usize::MAX))
+            let doubted_kib = self.on(host).map(DomuOnHost::doubted_kib);
+            (doubted_kib, may_go_down, position.unwrap_or(usize::MAX))
         });
         let with_memory = |host: HostName| {
             let mib = self.start_needs_on(&host).and_then(|needs| needs.memory);

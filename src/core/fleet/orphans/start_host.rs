@@ -1,10 +1,13 @@
 //! Chooses the host on which an orphan is best started, and says whether its data there may be old.
 
-use crate::core::drbd::Disk;
+use crate::core::drbd::{Disk, Peer};
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::words::advice::Note;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::inventory::describe_split_disks;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::msg;
 use serde::Serialize;
 
 /// How old the data of a disk may be.
@@ -114,16 +117,42 @@ impl Domu<'_> {
 
     /// Whether moves have left that host with only some of the disks.
     fn is_half_moved_from(&self, on_host: &DomuOnHost<'_>) -> bool {
-        let Some(own) = self.inventory_for_failover(on_host.host) else {
-            return false;
+        !self.disks_moved_from(on_host.host).is_empty()
+    }
+
+    fn disks_moved_from(&self, host: &HostName) -> Vec<&ResourceName> {
+        let Some(own) = self.inventory_for_failover(host) else {
+            return Vec::new();
         };
         let records = own
             .received_lists
             .values()
             .filter_map(|list| list.current_record(&self.name));
         let listed = records.flat_map(|record| &record.resources);
-        let mut names = self.disks().map(DiskOnHost::name).chain(listed);
-        names.any(|name| own.lacks_moved_disk(name))
+        let names = self.disks().map(DiskOnHost::name).chain(listed);
+        unique(names.filter(|name| own.lacks_moved_disk(name)))
+    }
+
+    /// If its disks are on different standbys: the moves that put `host` in the place of the `dead`
+    /// one, so that it has them all.
+    pub(super) fn uniting_moves(&self, host: &HostName, dead: &[HostName]) -> Option<Note> {
+        let (inventories, from) = (self.fleet?.inventories(), dead.first()?);
+        let (mut places, mut commands) = (Vec::new(), Vec::new());
+        for name in self.disks_moved_from(host) {
+            let holder = inventories
+                .iter()
+                .find(|it| it.is_standby_for(from, name))?;
+            places.push(msg!("{} on {}", name, holder.host));
+            let (name, to) = (name.as_str(), Some(host));
+            let command = OwnCommand::MoveDisk { name, from, to };
+            commands.push(format!("{command} --accept-old-data"));
+        }
+        let disks = self.on(host)?.disks.iter();
+        places.extend(disks.map(|disk| msg!("{} on {}", disk.name(), host)));
+        let condition = msg!("{} is dead and its last writes may be lost", from);
+        let advice = Advice::If(condition, join(&commands, " && "));
+        let what = describe_split_disks(&self.name, places);
+        (!commands.is_empty()).then(|| Note::new(what, [advice]))
     }
 
     /// Why the gate on a host would refuse to start the domU in a `failover ALL`.
@@ -140,6 +169,15 @@ impl DomuOnHost<'_> {
             && self.missing_disk.is_none()
             && !self.disks.is_empty()
             && self.disks.iter().all(can_start_from)
+    }
+
+    /// How much its disks differ from the replicas that are lost. Writes that those have missed are
+    /// marked on all survivors alike, and what a verify has found only on the one that differs.
+    pub(crate) fn doubted_kib(&self) -> u64 {
+        let lost = self.links().filter(|link| !link.is_up_to_date());
+        lost.filter_map(|link| link.peer)
+            .map(Peer::out_of_sync_kib)
+            .sum()
     }
 }
 

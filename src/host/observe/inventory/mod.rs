@@ -155,7 +155,7 @@ pub(crate) fn take_inventory(
     Ok(Inventory {
         last_replicated,
         last_primaries,
-        unfinished_disks: disk_jobs::read_all(system),
+        unfinished_disks: disk_jobs::with_old_volumes(system, &host_state.host),
         cancelled_disk_jobs: disk_jobs::CANCELLED.known_entries(system),
         former_replicas: FORMER_REPLICAS.known_entries(system),
         marks,
