@@ -170,6 +170,12 @@ impl Fleet {
         let [program, verb, ref arguments @ ..] = words[..] else {
             return;
         };
+        // Who makes a replica UpToDate by force has chosen its data.
+        if let ("drbdadm", "primary", ["--force", resource]) = (program, verb, arguments) {
+            for guest in self.guests.values_mut() {
+                guest.may_start_on_old_data |= guest.resources.iter().any(|it| it == resource);
+            }
+        }
         let is_ours = ["xen-migrate", "xen-drbd-auto", "domu"].contains(&program);
         if !is_ours || is_refused(ran) || arguments.contains(&"--dry-run") {
             return;
