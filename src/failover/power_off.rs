@@ -135,7 +135,7 @@ fn confirm(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<Job>
             on_old_data.push(domu.name);
         }
     }
-    report::warn_of_old_data(context, &job, &on_old_data);
+    report::warn_of_old_data(context, &job, fleet, &on_old_data);
     let hosts = join(&job.dead, ", ");
     context.confirm(&if on_old_data.is_empty() {
         msg!("Switch {} off, and start its domUs elsewhere? [y/N]", hosts)

@@ -21,7 +21,7 @@ use crate::core::failover::{
     Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
-use crate::core::fleet::{Fleet, Orphan, Orphans};
+use crate::core::fleet::{DomuOnHost, Fleet, Orphan, Orphans};
 use crate::core::standby::selection::SkipReason;
 use crate::core::stored::failover_result::{FailoverResult, why_excepted};
 use crate::core::words::advice::{Advice, Note};
@@ -320,11 +320,11 @@ pub(super) fn print_risks(
     if let Some(text) = quorum_warning(disks) {
         context.console.print_message(To::Err, &text);
     }
-    warn_of_old_data(context, job, maybe_old);
+    warn_of_old_data(context, job, fleet, maybe_old);
 }
 
 /// Names the domUs that are about to start on data that may be old, if there are any.
-pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, domus: &[DomuName]) {
+pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, domus: &[DomuName]) {
     if domus.is_empty() {
         return;
     }
@@ -333,6 +333,17 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, domus: &[DomuNam
         join(&job.dead, ", "),
         join(domus, ", ")
     ));
+    let mut by_age = BTreeMap::<_, Vec<DomuName>>::new();
+    for domu in fleet.domus_named(domus) {
+        // The data is as old as the oldest disk of the best host.
+        let oldest_disk = |on: &DomuOnHost<'_>| on.disks.iter().filter_map(|it| it.last_replicated).min();
+        if let Some(since) = domu.hosts.iter().filter_map(oldest_disk).max() {
+            by_age.entry(since).or_default().push(domu.name.clone());
+        }
+    }
+    for (since, domus) in by_age {
+        context.err(msg!("Last replicated at {}: {}", since, join(domus, ", ")));
+    }
     context.err(dead_host_went_on_warning());
 }
 
