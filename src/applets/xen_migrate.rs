@@ -5,7 +5,7 @@ use crate::applets::migrate;
 use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusFormat};
-use crate::cli::xen_migrate::XenMigrateVerb;
+use crate::cli::xen_migrate::{KeepArgs, XenMigrateVerb};
 use crate::core::config::settings::SettingsFile;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::host::context::Context;
@@ -50,7 +50,16 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),
         XenMigrateVerb::Power(args) => power::command::run(context, args),
-        XenMigrateVerb::Recover { domu, verbosity } => {
+        XenMigrateVerb::Recover {
+            domu: Some(first),
+            split: split @ KeepArgs {
+                keep: Some(host), ..
+            },
+            verbosity,
+        } => recover::keep::run(context, first, split, host, *verbosity),
+        XenMigrateVerb::Recover {
+            domu, verbosity, ..
+        } => {
             let domu = match domu {
                 Some(DomuArgument::Domu(domu)) => Some(domu),
                 Some(DomuArgument::All) | None => None,

@@ -215,6 +215,32 @@ pub struct MaintenanceArgs {
     pub cluster: bool,
 }
 
+const RECOVER_HELP: &str = "\
+--keep ends a split brain on all hosts and disks. It shows how much each side
+has written, asks once, and logs in to the other hosts as root.
+
+Examples:
+  xen-migrate recover
+  xen-migrate recover web
+  xen-migrate recover web db --keep dom0-beta --dry-run
+  xen-migrate recover ALL --keep dom0-beta";
+
+#[derive(Debug, Clone, Args)]
+pub struct KeepArgs {
+    /// With --keep: further domUs
+    #[arg(value_name = "DOMU", value_parser = domu, requires = "keep")]
+    pub more: Vec<DomuName>,
+    /// End a split brain: discard what the other hosts have written
+    #[arg(long, value_name = "HOST", value_parser = host, requires = "domu")]
+    pub keep: Option<HostName>,
+    /// With --keep: do not ask
+    #[arg(long, requires = "keep")]
+    pub yes: bool,
+    /// With --keep: show what would be done
+    #[arg(long, requires = "keep")]
+    pub dry_run: bool,
+}
+
 const REBALANCE_HELP: &str = "\
 Home is the host whose migrate-tab.txt has the domU. Every host that
 status --fleet shows is asked. The plan is shown first.
@@ -286,11 +312,13 @@ pub enum XenMigrateVerb {
     #[command(after_help = POWER_HELP)]
     Power(PowerArgs),
     /// Finish or roll back migrations, and repair split brains
-    #[command(after_help = "Examples:\n  xen-migrate recover\n  xen-migrate recover web")]
+    #[command(after_help = RECOVER_HELP)]
     Recover {
         /// ALL (the default), or one domU
         #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
         domu: Option<DomuArgument>,
+        #[command(flatten)]
+        split: KeepArgs,
         #[command(flatten)]
         verbosity: Verbosity,
     },
@@ -343,6 +371,7 @@ impl XenMigrateVerb {
             XenMigrateVerb::Status(args) if args.is_of_named_domus() => GuestVerb::Status,
             XenMigrateVerb::Recover {
                 domu: Some(DomuArgument::Domu(_)),
+                split: KeepArgs { keep: None, .. },
                 ..
             } => GuestVerb::Recover,
             _ => return None,
@@ -588,6 +617,7 @@ mod tests {
             WHERE_HELP,
             CHECK_HELP,
             FAILOVER_HELP,
+            RECOVER_HELP,
             REBALANCE_HELP,
             MAINTENANCE_HELP,
             INIT_HELP,

@@ -1,4 +1,5 @@
-//! Root's own ssh to a peer, with root's keys and config. Only `setup` and `disk` use it.
+//! Root's own ssh to a peer, with root's keys and config. Only `setup`, `disk` and `recover --keep`
+//! use it.
 
 use crate::core::login::sshd::SshdSettings;
 use crate::core::words::names::HostName;

@@ -229,6 +229,7 @@ mod tests {
             "check --fleet",
             "history web --fleet",
             "recover",
+            "recover web --keep alpha --yes",
             "status web --watch",
             "status web --notify /bin/sh",
             "status --notify /bin/sh",

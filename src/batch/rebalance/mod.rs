@@ -73,10 +73,14 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 
 fn rebalance_fleet(context: Context<'_>, fleet: Fleet, args: &RebalanceArgs) -> CommandResult {
     let us = &fleet.here.host;
-    let to_recover = domus_to_recover(context, &fleet, args);
+    // `recover` would fail for each of these, and ask for the same choice.
+    let split = recover::choice::explain_together(context, &fleet, &args.except);
+    let mut to_recover = domus_to_recover(context, &fleet, args);
+    to_recover.retain(|task| !split.contains(&task.domu));
+    let recovered = Vec::from_iter(split.into_iter().map(|domu| (domu, Exit::Failed)));
     announce_recoveries(context, &to_recover);
     if !args.dry_run && !to_recover.is_empty() {
-        return recover_and_migrate(context, us, args, to_recover);
+        return recover_and_migrate(context, us, args, to_recover, recovered);
     }
     let fleet = if !args.dry_run && has_resync(&fleet, args) {
         wait_for_resyncs(context, args)?
@@ -88,8 +92,12 @@ fn rebalance_fleet(context: Context<'_>, fleet: Fleet, args: &RebalanceArgs) -> 
     } else {
         RebalanceConsent::ToBeAsked
     };
-    let recovered = [];
-    repair_and_migrate(context, &fleet, args, consent, &recovered)
+    let exit = repair_and_migrate(context, &fleet, args, consent, &recovered)?;
+    Ok(if args.dry_run {
+        exit
+    } else {
+        counting_recoveries(exit, &recovered)
+    })
 }
 
 fn announce_recoveries(context: Context<'_>, tasks: &[RecoveryTask]) {
@@ -105,11 +113,11 @@ fn recover_and_migrate(
     us: &HostName,
     args: &RebalanceArgs,
     mut to_recover: Vec<RecoveryTask>,
+    mut recovered: Vec<(DomuName, Exit)>,
 ) -> CommandResult {
     if !args.yes {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
-    let mut recovered = Vec::new();
     let mut rounds = 0;
     loop {
         let earlier_count = recovered.len();

@@ -53,6 +53,18 @@ impl DataGeneration {
         self.descends_from(other) && !other.descends_from(self)
     }
 
+    /// Whether the two have a generation in common. Only then does a bitmap tell how they differ.
+    /// New metadata has no data to compare.
+    pub(crate) fn is_related_to(&self, other: &DataGeneration) -> bool {
+        let known = |it: &DataGeneration| {
+            let mut uuids = &it.current | &it.bitmap_uuids;
+            uuids.remove(&JUST_CREATED);
+            uuids
+        };
+        let (ours, theirs) = (known(self), known(other));
+        ours.is_empty() || theirs.is_empty() || !ours.is_disjoint(&theirs)
+    }
+
     /// Whether each current UUID of `other` is a current or a bitmap UUID here.
     fn descends_from(&self, other: &DataGeneration) -> bool {
         other

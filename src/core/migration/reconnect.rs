@@ -3,10 +3,10 @@
 //!
 //! The only proof is the taker's DRBD bitmap for the keeper: it must be empty, and be read from an
 //! attached disk after the demotion. After a crash DRBD also marks blocks that were not written, so
-//! then the choice is left to a person.
+//! then the choice is left to a person. So it is if the two disks have no generation in common.
 
 use crate::core::drbd::Disk;
-use crate::core::migration::split_brain::is_either_standalone;
+use crate::core::migration::split_brain::{are_unrelated, is_either_standalone};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::names::{HostName, ResourceName};
@@ -104,7 +104,9 @@ fn safe_reconnect(
     if !is_keeper_sound || keeper_replica.peer_towards(&taker.host).is_none() {
         return None;
     }
-    if !has_nothing_to_lose(taker, taker_replica, &keeper.host) {
+    if !has_nothing_to_lose(taker, taker_replica, &keeper.host)
+        || are_unrelated(keeper_replica, taker_replica)
+    {
         return None;
     }
     // `may_connect` decides every discard. It needs the taker's `after-sb` policies, which an older

@@ -83,6 +83,14 @@ impl Advice {
         Advice::If(condition, join(commands, "; "))
     }
 
+    /// Ends the split brain of these domUs, or of `ALL`, in favour of `host`.
+    pub(crate) fn keep_data_of(host: &HostName, domus: &str) -> Advice {
+        Advice::If(
+            msg!("{} has the data to keep", host),
+            keep_command(domus, host),
+        )
+    }
+
     pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
         OwnCommand::failover_fleet(host).as_fix_if(msg!("{} is dead", host))
     }
@@ -299,6 +307,11 @@ impl Serialize for Note {
         let parts = [self.what.clone()].into_iter().chain(advice);
         Message::join(parts, "; ").serialize(serializer)
     }
+}
+
+/// `recover --keep`. `domus` are names with spaces between them, or `ALL`.
+pub(crate) fn keep_command(domus: &str, host: &HostName) -> String {
+    format!("{} {domus} --keep {host}", OwnCommand::RecoverAll)
 }
 
 /// The advice to try again, because DRBD stays connected to a dead host until a ping times out.

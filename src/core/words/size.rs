@@ -58,6 +58,14 @@ impl fmt::Display for Size {
     }
 }
 
+/// A count of DRBD's, rounded down.
+pub(crate) fn describe_kib(kib: u64) -> String {
+    match kib {
+        0..1024 => format!("{kib} KiB"),
+        _ => format!("{} MiB", kib / 1024),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

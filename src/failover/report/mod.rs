@@ -336,7 +336,8 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, d
     let mut by_age = BTreeMap::<_, Vec<DomuName>>::new();
     for domu in fleet.domus_named(domus) {
         // The data is as old as the oldest disk of the best host.
-        let oldest_disk = |on: &DomuOnHost<'_>| on.disks.iter().filter_map(|it| it.last_replicated).min();
+        let oldest_disk =
+            |on: &DomuOnHost<'_>| on.disks.iter().filter_map(|it| it.last_replicated).min();
         if let Some(since) = domu.hosts.iter().filter_map(oldest_disk).max() {
             by_age.entry(since).or_default().push(domu.name.clone());
         }

@@ -42,12 +42,15 @@ impl LocalStatus {
             let name = &resource.replica.resource;
             // A resource that allows two Primaries and that no domU owns may be shared, even if no
             // volume on it is active here.
-            let has_owner = owned_by_domus.iter().any(|(owned, _)| owned == name);
-            let may_be_shared = resource.configured.options.two_primaries && !has_owner;
+            let owner = owned_by_domus.iter().find(|(owned, _)| owned == name);
+            let may_be_shared = resource.configured.options.two_primaries && owner.is_none();
             if may_be_shared || self.host_state.has_guest_on_top(system, name) {
                 found.extend(self.shared_split_brain_problem(system, &resource));
             } else {
-                found.extend(split_brain::standalone_replica_problem(&resource, host));
+                let domu = owner.map(|(_, domu)| domu);
+                found.extend(split_brain::standalone_replica_problem(
+                    &resource, host, domu,
+                ));
             }
         }
         found

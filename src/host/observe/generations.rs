@@ -5,7 +5,7 @@
 //! * When a host is declared dead, the generation of its data is noted as [`AbandonedData`]. A
 //!   replica that has this generation again lacks all that was written since.
 
-use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::names::unique;
@@ -23,7 +23,13 @@ impl DrbdState {
         replicas: impl IntoIterator<Item = &'a mut Replica>,
     ) {
         let mut wanted: Vec<&mut Replica> = replicas.into_iter().collect();
-        wanted.retain(|replica| self.needs_data_generation(replica));
+        // That of a StandAlone disk tells a split brain from unrelated data.
+        let may_be_split = |replica: &Replica| {
+            replica.is_standalone()
+                && self.major_version != Some(DrbdVersion::V83)
+                && !replica.volumes.iter().any(|volume| volume.disk.is_lost())
+        };
+        wanted.retain(|replica| self.needs_data_generation(replica) || may_be_split(replica));
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
         let generations = self.metadata.generations(system, &names);
         for replica in wanted {

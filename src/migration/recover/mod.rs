@@ -8,9 +8,13 @@
 //! 3. [`not_source`] leaves the recovery to the peer if that is the source. It also ends the
 //!    recovery if there is nothing to settle, which [`in_order`] decides and [`report`] prints.
 //! 4. [`settling`] finishes the migration or rolls it back.
+//!
+//! Where both sides of a split brain have written, [`choice`] explains that, and [`keep`] ends it.
 
+pub(crate) mod choice;
 mod hosts;
 mod in_order;
+pub(crate) mod keep;
 mod lost_peer;
 mod not_source;
 pub(crate) mod on_neither_host;
@@ -143,7 +147,16 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
         }
         return Ok(Exit::Done);
     }
+    let is_standalone = |name: &&DomuName| status.fleet.domu(name).has_standalone_disk();
+    let mut explained = Vec::new();
+    if domus.iter().filter(is_standalone).count() > 1 {
+        explained = choice::explain_together(context, &fleet::ask_all(context, &[])?, &[]);
+    }
     for domu in &domus {
+        if explained.contains(domu) {
+            exits.push(Exit::Failed);
+            continue;
+        }
         wait_for_xl(context, domu);
         exits.push(recover_domu(context, domu).unwrap_or_else(|failure| {
             context.err(failure.text());

@@ -4,6 +4,7 @@
 //! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
 
 use crate::core::fleet::{Domu, Problem};
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
@@ -13,6 +14,7 @@ use crate::core::words::exit::Exit;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
+use crate::host::store::disk_jobs;
 use crate::migration::session::{self, Session};
 use crate::migration::{replicas, reverse};
 use crate::msg;
@@ -185,14 +187,24 @@ pub(super) fn report_not_running_on_peer(
     }
 }
 
-/// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
-/// itself, because they may discard changes.
+/// Prints the replicas that are StandAlone, and the commands for them, which may discard changes.
+/// A replica that an unfinished `disk` command has disconnected is left to that command.
 pub(super) fn report_disconnected(
     context: Context<'_>,
     us: &HostName,
     disconnected: &[ResourceProblem],
 ) -> Exit {
     for split in disconnected {
+        let jobs = disk_jobs::read_all::<UnfinishedDisk>(context.system);
+        if let Some(job) = jobs.iter().find(|job| job.resource == split.resource) {
+            let Note { what, advice } = unfinished_job_note(job);
+            print_problem(
+                context,
+                &msg!("DRBD {} is StandAlone; {}", split.resource, what),
+                &advice,
+            );
+            continue;
+        }
         context.err(msg!("{}.", split.what));
         for advice in &split.advice {
             context.err(msg!("  {}", context.advice(advice, us)));
@@ -203,6 +215,15 @@ pub(super) fn report_disconnected(
     } else {
         Exit::Failed
     }
+}
+
+/// For a disk that has to be left to this job.
+pub(super) fn unfinished_job_note(job: &UnfinishedDisk) -> Note {
+    let what = msg!("the work on these disks is not finished: {}", job.resource);
+    Note::new(
+        what,
+        [Advice::If(msg!("it was interrupted"), job.command.clone())],
+    )
 }
 
 /// Prints a problem on standard error, and its advice below it.

@@ -65,7 +65,10 @@ impl Pair {
         if command.starts_with("xen-") && is_undisturbed && self.roles_and_options() != before {
             return fail(Rule::Safety, "the shared resource was changed", &[&ran]);
         }
-        if ran.out.contains("discard-my-data") || ran.err.contains("discard-my-data") {
+        if ["discard-my-data", "--keep"]
+            .iter()
+            .any(|it| ran.out.contains(it) || ran.err.contains(it))
+        {
             return fail(Rule::Advice, "a side is to be discarded", &[&ran]);
         }
         Ok(ran)

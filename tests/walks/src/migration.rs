@@ -179,7 +179,7 @@ fn recover_and_check(lab: &Lab, ran: Ran, power: bool, own_cap: u32) -> Result<(
     let split = lab.findings().iter().any(|f| f.kind == Kind::SplitBrain);
     if split {
         let text = answers.iter().any(|r| {
-            r.code != 0 && r.err.contains("split brain") && r.err.contains("--discard-my-data")
+            r.code != 0 && r.err.contains("split brain") && r.err.contains("the data to keep")
         });
         let discard = "run drbdadm connect --discard-my-data web";
         let resolved = last == [0, 0] && lab.journal().contains(discard);

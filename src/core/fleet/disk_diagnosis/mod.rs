@@ -10,6 +10,7 @@
 
 mod lost_link;
 mod role;
+mod split_sides;
 
 use super::disk_in_use::{
     failed_disk_with_absent_peer_problem, replication_problems, unpromoted_target_problem,

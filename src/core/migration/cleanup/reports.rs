@@ -56,15 +56,8 @@ impl Cleanup<'_> {
 
     /// Reports a resource that stays StandAlone, with advice that is complete by itself.
     pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
-        // This advice does not count on any earlier one to have destroyed a domain.
-        let mut hosts_with_destroyed_domains = Vec::new();
-        let split = split_brain::split_between_two(
-            resource,
-            self.here,
-            Some(there),
-            Some(self.migration),
-            &mut hosts_with_destroyed_domains,
-        );
+        let split =
+            split_brain::split_between_two(resource, self.here, Some(there), Some(self.migration));
         self.report(split);
     }
 

@@ -1,20 +1,16 @@
 //! Decides what to advise for a resource that is StandAlone between the two ends.
 //!
-//! As a rule the advice begins with a *plain connect*, one without `--discard-my-data`. That is
-//! enough if the resource was only disconnected. With a split brain DRBD goes StandAlone again, and
-//! what follows depends on the first of these cases that applies:
+//! A *plain connect*, one without `--discard-my-data`, is enough if the resource was only
+//! disconnected. The advice is that of the first of these cases that applies:
 //!
 //! 1. The disk of an end has failed, or the domU is on an end without a disk. No discard is
 //!    advised.
-//! 2. One end has no changes of its own. The advice is to discard there, which loses nothing.
-//! 3. Both ends may have changes. The operator has to choose the loser.
+//! 2. One end has no changes of its own. The advice is to keep the other, which loses nothing.
+//! 3. Both ends may have changes. The operator has to choose the keeper.
 
-use super::commands::{
-    DiscardCondition, advice_to_connect, advice_to_discard, link_ends, other_end,
-};
-use super::{ResourceProblem, as_shared_split, inspected_ends, warning_about_other_domus};
+use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, other_end};
+use super::{ResourceProblem, are_unrelated, as_shared_split, inspected_ends};
 use crate::core::drbd::DrbdVersion;
-use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, is_promoted_early};
@@ -22,23 +18,19 @@ use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
 };
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
+use crate::core::words::advice::{Advice, keep_command};
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::words::size::describe_kib;
 use crate::msg;
 
 /// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`
 /// is its replica on `here`. `migration` goes from `here` to `there`, if one is being cleaned up.
-///
-/// A discard begins by destroying the domU's domains on the loser. For a domU with several
-/// resources that need not be repeated, so `destroyed_on` collects where it is certain to be done.
 pub(crate) fn split_between_two(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     migration: Option<&Migration>,
-    destroyed_on: &mut Vec<HostName>,
 ) -> ResourceProblem {
     let name = &resource.replica.resource;
     let ends = inspected_ends(here, there);
@@ -61,12 +53,16 @@ pub(crate) fn split_between_two(
             .is_some_and(|migration| migration.resources_tried_to_connect.contains(name)),
         connect_refusal: may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err(),
     };
-    let what = split.describe();
-    let mut advice = split.advice_to_resolve(destroyed_on);
-    advice.extend(split.advice_to_recover());
+    let mut advice = split.advice_to_resolve();
+    // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how
+    // the other can go on.
+    let mut domains = split.ends.iter().flat_map(|end| &end.domains);
+    if domains.any(|domain| domain.domain.state.paused) {
+        advice.push(recover_afterwards(&here.domu));
+    }
     ResourceProblem {
         resource: name.clone(),
-        what,
+        what: split.describe(),
         advice,
     }
 }
@@ -123,7 +119,7 @@ impl<'a> SplitOfTwo<'a> {
     }
 
     /// The advice that gets the two ends connected, by the cases at the top of this file.
-    fn advice_to_resolve(&self, destroyed_on: &mut Vec<HostName>) -> Vec<Advice> {
+    fn advice_to_resolve(&self) -> Vec<Advice> {
         let name = self.name;
         if let Some(end) = self.ends.iter().find(|end| has_failed_disk(end, name)) {
             // The other end must not be discarded: it may be the only one that can be read.
@@ -137,10 +133,21 @@ impl<'a> SplitOfTwo<'a> {
             let stop = advice_to_stop_and_connect(&end.host);
             return [self.plain_connect(), vec![stop]].concat();
         }
-        match self.loser_without_changes() {
-            Some((loser, why)) => self.advice_for_harmless_discard(loser, why, destroyed_on),
-            None => self.advice_to_choose_loser(destroyed_on),
+        let Some(there) = self.there else {
+            return self.advice_without_other_end();
+        };
+        if let Some((loser, why)) = self.loser_without_changes() {
+            // Without a quorum of its own, a plain connect could overwrite the keeper.
+            let refusal = self.connect_refusal.as_ref();
+            let mut advice = match refusal.filter(|refusal| !refusal.is_by_policy()) {
+                Some(_) => Vec::new(),
+                None => self.plain_connect(),
+            };
+            advice.push(Advice::Do(why));
+            advice.extend(self.advice_to_discard(&[loser]));
+            return unique(advice);
         }
+        unique(self.advice_to_choose(there))
     }
 
     /// The advice for a plain connect. If that is unsafe, the advice is to remove the `after-sb`
@@ -195,109 +202,37 @@ impl<'a> SplitOfTwo<'a> {
             && target_had_all_writes(self.name, self.here, there)
     }
 
-    /// The advice to discard on `loser`, which has no changes to lose, as `why` says.
-    fn advice_for_harmless_discard(
-        &self,
-        loser: &DomuSnapshot,
-        why: Message,
-        destroyed_on: &mut Vec<HostName>,
-    ) -> Vec<Advice> {
-        let is_refused_for_quorum = self
-            .connect_refusal
-            .as_ref()
-            .is_some_and(|refusal| !refusal.is_by_policy());
-        let (mut advice, condition) = if self.is_known_split_brain || is_refused_for_quorum {
-            // A plain connect has failed already, or could overwrite the keeper. So the discard is
-            // advised at once.
-            (Vec::new(), DiscardCondition::Always)
-        } else {
-            // This includes a refusal for an `after-sb` policy, which `plain_connect` advises
-            // removing.
-            (self.plain_connect(), DiscardCondition::IfStandAloneAgain)
-        };
-        advice.push(Advice::Do(why));
-        advice.extend(advice_to_discard(
-            self.name,
-            &[loser],
-            &self.ends,
-            condition,
-            destroyed_on,
-        ));
-        advice
-    }
-
     /// The advice for two ends that may both have changes, so that the operator has to choose.
-    fn advice_to_choose_loser(&self, destroyed_on: &mut Vec<HostName>) -> Vec<Advice> {
-        let mut advice = self.advice_before_choice();
-        if let [keeper] = self.with_domain[..]
-            && let [loser] = self.without_domain[..]
-        {
-            advice.extend(self.advice_to_prefer(keeper, loser, destroyed_on));
-        } else {
-            // Nothing speaks for one end, so a discard is offered on each that was inspected.
-            let losers = &self.ends;
-            let condition = DiscardCondition::IfChangesCanGo;
-            advice.extend(advice_to_discard(
-                self.name,
-                losers,
-                &self.ends,
-                condition,
-                destroyed_on,
-            ));
-        }
-        advice
-    }
-
-    /// What comes before the choice of a loser: the warnings, the plain connect, and how much each
-    /// end has written.
-    fn advice_before_choice(&self) -> Vec<Advice> {
-        let name = self.name;
+    fn advice_to_choose(&self, there: &'a DomuSnapshot) -> Vec<Advice> {
+        let (name, here) = (self.name, self.here);
+        let has_written = |end: &DomuSnapshot, other: &DomuSnapshot| {
+            kib_written_alone(end, name, &other.host).is_some_and(|kib| kib > 0)
+        };
         let mut advice = Vec::new();
-        // A resource with two Primaries or several volumes may also hold the disks of other domUs.
-        // They could go unnoticed, because nothing shows what is on an inactive volume group.
-        let configured = &self.resource.configured;
-        if configured.options.two_primaries || configured.volumes.len() > 1 {
-            advice.push(warning_about_other_domus(name));
-        }
-        let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
-        advice.push(Advice::Do(back_up));
-        advice.extend(self.plain_connect());
-        if !self.is_known_split_brain {
+        if has_unrelated_data(name, here, there) {
             advice.push(Advice::Do(msg!(
-                "If it is StandAlone again, decide whose changes to discard for good."
+                "The two disks have no recent data in common."
             )));
+        } else {
+            // If both have written, a plain connect only finds the split brain again.
+            if !has_written(here, there) || !has_written(there, here) {
+                advice.extend(self.plain_connect());
+            }
+            advice.extend(describe_writes_of_both(name, here, there));
         }
-        if let Some(there) = self.there {
-            advice.extend(describe_writes_of_both(name, self.here, there));
-        }
-        advice
-    }
-
-    /// The advice if the domU is on `keeper` and not on `loser`. It proposes to keep the data that
-    /// the domU is using.
-    fn advice_to_prefer(
-        &self,
-        keeper: &DomuSnapshot,
-        loser: &DomuSnapshot,
-        destroyed_on: &mut Vec<HostName>,
-    ) -> Vec<Advice> {
-        let domu = &self.here.domu;
-        let mut advice = Vec::new();
+        let ([keeper], [loser]) = (&self.with_domain[..], &self.without_domain[..]) else {
+            // Nothing speaks for one end, so each is offered.
+            advice.extend(self.advice_to_discard(&self.ends));
+            return advice;
+        };
         // A paused guest on the keeper can go on at once. It need not wait for the resync.
         let domain = keeper.domain_named(DomainNameKind::Plain);
         if domain.is_some_and(|domain| domain.domain.state.paused) {
-            let unpause = format!("{} unpause {domu}", keeper.toolstack);
+            let unpause = format!("{} unpause {}", keeper.toolstack, here.domu);
             let keep = msg!("{} has the data to keep", keeper.host);
             advice.push(Advice::If(keep, unpause).on(&keeper.host));
         }
-        let condition = DiscardCondition::IfChangesCanGo;
-        advice.extend(advice_to_discard(
-            self.name,
-            &[loser],
-            &self.ends,
-            condition,
-            destroyed_on,
-        ));
+        advice.extend(self.advice_to_discard(&[*loser]));
         // The opposite choice is offered too, unless the loser's domain has written nothing.
         if !has_unused_migration_domain(loser) {
             advice.push(advice_to_keep_other_data(loser, keeper));
@@ -305,29 +240,44 @@ impl<'a> SplitOfTwo<'a> {
         advice
     }
 
-    /// The advice to run `recover` afterwards, in the cases that leave it something to do.
-    fn advice_to_recover(&self) -> Vec<Advice> {
-        let (resource, domu) = (self.resource, &self.here.domu);
-        let mut advice = Vec::new();
-        // A discard connects only the keeper, which leaves the third host disconnected.
-        if has_third_disk(resource) {
-            let is_over = msg!("the resync is over");
-            advice.push(Advice::recover(domu).when(is_over));
-        }
-        // The other host could not be inspected, so a discard was offered only for this one. To
-        // keep the data here, the operator needs the commands that `recover` prints on that host.
-        if self.there.is_none()
-            && let Some(peer) = resource.replica.peers.first()
-            && let Some(other_host) = DrbdLink::of(peer, Some(&resource.configured)).host()
-        {
+    /// The advice if the other end could not be inspected.
+    fn advice_without_other_end(&self) -> Vec<Advice> {
+        let mut advice = self.plain_connect();
+        advice.push(Advice::Do(msg!(
+            "If it is StandAlone again, decide whose changes to discard for good."
+        )));
+        advice.extend(self.advice_to_discard(&[self.here]));
+        // To keep the data here, the operator needs the commands that `recover` prints there.
+        if let Some(other) = self.resource.links().first().and_then(|link| link.host()) {
             let keep = msg!("{} has the data to keep", self.here.host);
-            advice.push(Advice::recover(domu).when(keep).on(other_host));
+            advice.push(Advice::recover(&self.here.domu).when(keep).on(other));
         }
-        // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how
-        // the other can go on.
-        let mut domains = self.ends.iter().flat_map(|end| &end.domains);
-        if domains.any(|domain| domain.domain.state.paused) {
-            advice.push(recover_afterwards(domu));
+        unique(advice)
+    }
+
+    /// The advice to discard the changes of one of the `losers`.
+    fn advice_to_discard(&self, losers: &[&DomuSnapshot]) -> Vec<Advice> {
+        let mut advice = Vec::new();
+        for loser in losers {
+            let Some(resource) = loser.replica(self.name) else {
+                continue;
+            };
+            let keeper = other_end(&self.ends, loser);
+            let [loser_end, keeper_end] = link_ends(resource, loser, keeper);
+            // An `after-sb` policy can overrule the discard, and overwrite the keeper.
+            if let Err(refusal) = may_connect(&loser_end, &keeper_end, ConnectIntent::GiveUpChanges)
+            {
+                return vec![
+                    refusal.advice_to_remove_policies(),
+                    recover_afterwards(&loser.domu),
+                ];
+            }
+            match keeper {
+                Some(keeper) => {
+                    advice.push(Advice::keep_data_of(&keeper.host, loser.domu.as_str()))
+                }
+                None => advice.extend(advice_to_discard_here(resource, loser)),
+            }
         }
         advice
     }
@@ -342,7 +292,7 @@ fn has_live_domain(end: &DomuSnapshot) -> bool {
 }
 
 /// Whether `end` should have a disk of the resource, and has lost it.
-fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
+pub(super) fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
     let on = DomuOnHost::of(end);
     on.disk(name).is_some_and(DiskOnHost::has_failed)
 }
@@ -353,10 +303,9 @@ fn is_diskless_on_purpose(end: &DomuSnapshot, name: &ResourceName) -> bool {
     on.disk(name).is_some_and(DiskOnHost::is_diskless)
 }
 
-/// Whether more than one peer of this replica has a disk.
-fn has_third_disk(resource: &ResourceSnapshot) -> bool {
-    let links = resource.links();
-    links.iter().filter(|link| !link.is_diskless).count() > 1
+fn has_unrelated_data(name: &ResourceName, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    let replicas = one.replica(name).zip(other.replica(name));
+    replicas.is_some_and(|(one, other)| are_unrelated(one, other))
 }
 
 /// Whether `end` has written nothing alone, and the disk of `other` is UpToDate.
@@ -364,6 +313,7 @@ fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnap
     let is_up_to_date = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
     other.replica(name).is_some_and(is_up_to_date)
         && kib_written_alone(end, name, &other.host) == Some(0)
+        && !has_unrelated_data(name, end, other)
 }
 
 /// How much each of the two hosts has written without the other, if DRBD on both tells it.
@@ -373,11 +323,8 @@ fn describe_writes_of_both(
     there: &DomuSnapshot,
 ) -> Option<Advice> {
     let written = |end: &DomuSnapshot, other: &DomuSnapshot| {
-        let host = &end.host;
-        Some(match kib_written_alone(end, name, &other.host)? {
-            kib @ 0..1024 => format!("{host} {kib} KiB"),
-            kib => format!("{host} {} MiB", kib / 1024),
-        })
+        let kib = kib_written_alone(end, name, &other.host)?;
+        Some(format!("{} {}", end.host, describe_kib(kib)))
     };
     let written = [written(here, there)?, written(there, here)?].join(", ");
     let text = msg!(
@@ -419,9 +366,9 @@ fn advice_to_stop_and_connect(host: &HostName) -> Advice {
 
 /// The advice for keeping the data of `end`, although `keeper` has the domU. `end` may have the
 /// newer data: a failover may have started the domU on a disk that had been disconnected for long.
-fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
+pub(super) fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
     let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
-    let recover = OwnCommand::Recover(domu).to_string();
+    let recover = keep_command(domu.as_str(), other);
     // A paused guest cannot shut down.
     Advice::Do(match keeper.running_domain() {
         Some(_) => msg!(

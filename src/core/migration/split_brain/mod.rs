@@ -12,18 +12,19 @@
 //! * [`SharedSplitBrain`], for a shared resource, where each end may have the newest data of some
 //!   domUs.
 //!
-//! [`commands`] spells out the commands that connect and discard. [`unused_primary_problem`] is
-//! about a role instead of a connection, and only has the same type of result.
+//! The advice to discard is `recover --keep`, which [`keep`] plans. [`commands`] spells out what is
+//! still typed by hand. [`unused_primary_problem`] is about a role instead of a connection, and only
+//! has the same type of result.
 
 mod between_two;
 mod commands;
+pub(crate) mod keep;
 mod third_hosts;
 
 pub(crate) use self::between_two::split_between_two;
 pub(super) use self::commands::{connect_command, discard_commands};
 pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replica_problem};
 
-use self::commands::discard_command_on_secondary;
 use crate::core::drbd::{Connection, Peer, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -62,14 +63,8 @@ pub(crate) fn standalone_problems(
     there: Option<&DomuSnapshot>,
 ) -> Vec<ResourceProblem> {
     let mut found = Vec::new();
-    let mut destroyed_on = Vec::new();
     for resource in &here.replicas {
-        found.extend(own_resource_problems(
-            resource,
-            here,
-            there,
-            &mut destroyed_on,
-        ));
+        found.extend(own_resource_problem(resource, here, there));
     }
     // Add the shared resources, but none twice: a resource can be the domU's own on a host whose
     // volumes are not active, and shared on the other.
@@ -81,41 +76,27 @@ pub(crate) fn standalone_problems(
     found
 }
 
-/// The problems of a resource that this host takes for the domU's own. There can be two: one
-/// between the ends, and one with a third host. For `destroyed_on`, see [`split_between_two`].
-fn own_resource_problems(
+/// The problem of a resource that this host takes for the domU's own. One between the ends comes
+/// before one with a third host.
+fn own_resource_problem(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
-    destroyed_on: &mut Vec<HostName>,
-) -> Vec<ResourceProblem> {
+) -> Option<ResourceProblem> {
     let name = &resource.replica.resource;
     if let Some(shared) = as_shared_split(name, &inspected_ends(here, there)) {
-        return vec![shared];
+        return Some(shared);
     }
-    let (is_split_between_ends, third_problem) = match (there, &resource.replica.peers[..]) {
-        (Some(there), _) => (
-            is_either_standalone(name, here, there),
-            disconnected_third_problem(name, here, there),
-        ),
+    let no_migration = None;
+    let between_ends = || split_between_two(resource, here, there, no_migration);
+    match (there, &resource.replica.peers[..]) {
+        (Some(there), _) if is_either_standalone(name, here, there) => Some(between_ends()),
+        (Some(there), _) => disconnected_third_problem(name, here, there),
         // Without a second snapshot, a single peer must be the other end.
-        (None, [only_peer]) => (only_peer.connection == Connection::StandAlone, None),
+        (None, [only_peer]) => (only_peer.connection == Connection::StandAlone).then(between_ends),
         // Nothing tells which of several peers is the other end, so all count as third hosts.
-        (None, _) => (false, standalone_replica_problem(resource, &here.host)),
-    };
-    let mut found = Vec::new();
-    if is_split_between_ends {
-        let no_migration = None;
-        found.push(split_between_two(
-            resource,
-            here,
-            there,
-            no_migration,
-            destroyed_on,
-        ));
+        (None, _) => standalone_replica_problem(resource, &here.host, Some(&here.domu)),
     }
-    found.extend(third_problem);
-    found
 }
 
 /// The shared resources that are StandAlone on one of the two hosts.
@@ -185,6 +166,15 @@ pub(crate) fn is_either_standalone(
     })
 }
 
+/// Whether the metadata shows no generation that the two disks have in common, as when one was made
+/// anew and written to. An empty bitmap then proves nothing.
+pub(crate) fn are_unrelated(one: &ResourceSnapshot, other: &ResourceSnapshot) -> bool {
+    match (&one.replica.data_generation, &other.replica.data_generation) {
+        (Some(one), Some(other)) => !one.is_related_to(other),
+        _ => false,
+    }
+}
+
 /// Whether the resource is connected to that host.
 pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
     let peers = peers_towards(resource, host);
@@ -211,13 +201,6 @@ fn advice_on(host: &str, advice: Advice) -> Advice {
         Ok(host) => advice.on(&host),
         Err(_) => Advice::Do(msg!("On {}: {}", host, advice)),
     }
-}
-
-fn warning_about_other_domus(name: &ResourceName) -> Advice {
-    Advice::Do(msg!(
-        "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
-        name
-    ))
 }
 
 #[cfg(test)]

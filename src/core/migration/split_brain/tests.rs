@@ -16,9 +16,9 @@ fn two() -> (DomuSnapshot, DomuSnapshot) {
 }
 
 fn discards_on(host: &str, split: &ResourceProblem) -> bool {
-    let discard = format!("(on {host}): drbdadm disconnect r0");
-    let mut commands = split.advice.iter().map(|c| c.to_message().english());
-    commands.any(|command| command.ends_with(&discard))
+    let keeper = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
+    let keep = Advice::keep_data_of(&keeper.parse().unwrap(), "web");
+    split.advice.contains(&keep)
 }
 
 #[test]
@@ -41,28 +41,30 @@ fn the_host_without_the_domu_discards_its_changes() {
 }
 
 #[test]
-fn each_discard_that_may_be_the_first_destroys_the_copy() {
-    let (mut here, mut there) = two();
-    there.domains = here.domains.clone();
-    for end in [&mut here, &mut there] {
-        let mut second = end.replicas[0].clone();
-        second.replica.resource = "r1".parse().unwrap();
-        end.replicas.push(second);
-    }
-    let text = standalone_problems(&here, Some(&there));
-    let on_there = |split: &ResourceProblem| -> Vec<String> {
-        let told = split
-            .advice
-            .iter()
-            .map(|advice| advice.to_message().english());
-        told.filter(|line| line.contains("(on dom0-b)")).collect()
+fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
+    let losers = |ends: &[DomuSnapshot; 2], keeper: usize| {
+        let plan = keep::plan(&ends[keeper], ends).ok()?;
+        Some(Vec::from_iter(
+            plan.discards.iter().map(|it| it.loser.to_string()),
+        ))
     };
-    let [first, second] = [&text[0], &text[1]].map(on_there);
-    let destroy = "If the changes of dom0-b can be discarded (on dom0-b): xl destroy web";
-    assert!(first.iter().any(|line| line == destroy), "{first:#?}");
-    assert!(second.iter().any(|line| line == destroy), "{second:#?}");
-    let disconnect = "Then (on dom0-b): drbdadm disconnect r1";
-    assert!(second.iter().any(|line| line == disconnect), "{second:#?}");
+    let ends = <[DomuSnapshot; 2]>::from(two());
+    assert_eq!(losers(&ends, 0), Some(vec!["dom0-b".to_string()]));
+    assert_eq!(losers(&ends, 1), None, "the domU runs on dom0-a");
+    assert!(keep::plan(&ends[0], &ends[..1]).is_err(), "not seen");
+
+    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+    let cases: [Spoil; 4] = [
+        |_, loser| loser.read_errors = vec!["xl list failed".into()],
+        |keeper, loser| loser.domains = keeper.domains.clone(),
+        |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Inconsistent,
+        |_, loser| loser.guests_while_disconnected = [("r0".parse().unwrap(), vec![])].into(),
+    ];
+    for (n, spoil) in cases.into_iter().enumerate() {
+        let (mut keeper, mut loser) = two();
+        spoil(&mut keeper, &mut loser);
+        assert_eq!(losers(&[keeper, loser], 0), None, "case {n}");
+    }
 }
 
 /// How to keep the data of that host.
@@ -112,7 +114,8 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
         ..ConfiguredPeer::default()
     }];
     let split = standalone_problems(&here, None).pop().unwrap();
-    assert!(discards_on("dom0-a", &split), "{split:#?}");
+    let mut commands = split.advice.iter().filter_map(Advice::command);
+    assert!(commands.any(|it| it.starts_with("xl destroy web; drbdadm disconnect r0")));
     let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
     let last = split.advice.last().unwrap().to_message().english();
     assert_eq!(last, there);
@@ -129,11 +132,11 @@ fn what_was_suspended_all_the_time_has_no_changes() {
     };
     let printed = |here: &DomuSnapshot, migration: &Migration| {
         let observed = &here.replicas[0];
-        let split = split_between_two(observed, here, Some(&there), Some(migration), &mut vec![]);
+        let split = split_between_two(observed, here, Some(&there), Some(migration));
         let lines = split.advice.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>()
     };
-    let fix = "Fix (on dom0-a): drbdadm disconnect r0".to_string();
+    let fix = "No data will be lost: web was suspended on dom0-a all the time.".to_string();
     assert!(printed(&here, &recovered).contains(&fix));
     let unknown = Migration {
         was_suspended: false,
@@ -155,7 +158,7 @@ fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
         let lines = split.advice.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>().join("\n")
     };
-    let safe = "If it is StandAlone again (on dom0-b): drbdadm disconnect r0";
+    let safe = "No data will be lost: dom0-b has written nothing";
     assert!(printed(0, Disk::UpToDate).contains(safe));
     let both = "Written since the two were last equal, at most: dom0-a 200 KiB, dom0-b 2 MiB";
     let unsafe_lines = printed(2048, Disk::UpToDate);
@@ -202,7 +205,7 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
     there.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let text = standalone_problems(&here, Some(&there));
     assert!(discards_on("dom0-b", &text[0]), "{text:?}");
-    assert_eq!(text.len(), 2);
+    assert_eq!(text.len(), 1);
 }
 
 #[test]

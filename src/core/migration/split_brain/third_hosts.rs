@@ -7,14 +7,11 @@
 //!
 //! 1. run `recover` on the third hosts, which see their own changes;
 //! 2. disconnect this replica from all hosts, and connect it anew;
-//! 3. discard the changes of one side.
+//! 3. choose the side to keep.
 //!
 //! Each of these three is advised only in the situation that its function describes.
 
-use super::{
-    ResourceProblem, advice_on, as_shared_split, connect_command, discard_command_on_secondary,
-    warning_about_other_domus,
-};
+use super::{ResourceProblem, advice_on, as_shared_split};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::replication::connect::{
@@ -23,7 +20,7 @@ use crate::core::replication::connect::{
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// The problem and the advice if one of the two hosts of a migration is StandAlone towards a third.
@@ -43,14 +40,15 @@ pub(crate) fn disconnected_third_problem(
     if let Some(shared_problem) = as_shared_split(name, &[here, there]) {
         return Some(shared_problem);
     }
-    Some(replica.problem())
+    Some(replica.problem(Some(&here.domu)))
 }
 
 /// The same if only `host` was inspected: the problem and the advice if its replica has several
-/// peers, and is StandAlone towards any of them.
+/// peers, and is StandAlone towards any of them. `domu` is the one on it, if that is known.
 pub(crate) fn standalone_replica_problem(
     resource: &ResourceSnapshot,
     host: &HostName,
+    domu: Option<&DomuName>,
 ) -> Option<ResourceProblem> {
     let peers = &resource.replica.peers;
     // With a single peer, the resource has no third host.
@@ -61,7 +59,7 @@ pub(crate) fn standalone_replica_problem(
         .iter()
         .filter(|peer| peer.connection == Connection::StandAlone)
         .collect();
-    Some(ReplicaWithThirds::new(resource, host, thirds)?.problem())
+    Some(ReplicaWithThirds::new(resource, host, thirds)?.problem(domu))
 }
 
 /// A replica that is StandAlone towards some third hosts.
@@ -91,7 +89,7 @@ impl<'a> ReplicaWithThirds<'a> {
         })
     }
 
-    fn problem(&self) -> ResourceProblem {
+    fn problem(&self, domu: Option<&DomuName>) -> ResourceProblem {
         // If a plain connect could overwrite changes, safer advice takes the place of its commands.
         let refusal = self.why_connect_is_unsafe();
         let mut advice = guard_connect_advice(self.advice_to_connect(), refusal.as_ref());
@@ -100,7 +98,7 @@ impl<'a> ReplicaWithThirds<'a> {
         if self.are_policies_safe_for(ConnectIntent::GiveUpChanges) {
             advice.extend(self.advice_to_recover_on_thirds());
             advice.extend(self.advice_to_connect_anew());
-            advice.extend(self.advice_to_discard());
+            advice.extend(self.advice_to_choose(domu.map_or("ALL", DomuName::as_str)));
         }
         ResourceProblem {
             resource: self.name().clone(),
@@ -194,54 +192,26 @@ impl<'a> ReplicaWithThirds<'a> {
         Some(advice_on(self.host.as_str(), advice))
     }
 
-    /// Offers the choice of whose changes to discard. That is done only if this replica is
+    /// Offers the choice of the side to keep. That is done only if this replica is
     /// connected to no host, and has changes that a third host lacks.
-    fn advice_to_discard(&self) -> Vec<Advice> {
+    fn advice_to_choose(&self, domus: &str) -> Vec<Advice> {
         let mut volumes = self.thirds.iter().flat_map(|third| &third.volumes);
         let has_changes = volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0));
         if !self.is_alone() || !has_changes {
             return Vec::new();
         }
-        let host = self.host.as_str();
-        let mut links_to_disks = self.resource.links();
-        links_to_disks.retain(|link| !link.is_diskless);
-
         let decide = msg!("If it is StandAlone again, decide whose changes to discard for good.");
-        let mut advice = vec![Advice::Do(decide), warning_about_other_domus(self.name())];
-        // The first choice, which only a Secondary has: this replica discards its changes. The
-        // command names one host to take the data from, the first StandAlone peer with a disk.
-        if self.is_secondary()
-            && let Some(keeper) = links_to_disks.iter().find(|link| link.is_standalone())
-        {
-            advice.push(self.discard_step(host, &keeper.display_name()));
-            for third in self.third_names() {
-                advice.push(self.connect_step(&third, host));
+        let mut advice = vec![Advice::Do(decide), Advice::keep_data_of(self.host, domus)];
+        // Only a Secondary can give up its changes.
+        for link in self.resource.links() {
+            if let Some(other) = link
+                .host()
+                .filter(|_| self.is_secondary() && !link.is_diskless)
+            {
+                advice.push(Advice::keep_data_of(other, domus));
             }
-            // This leads to the second choice. This host cannot see whether another one is Primary.
-            advice.push(Advice::Do(msg!(
-                "To keep the data of {} instead, first shut the domU down wherever it runs.",
-                self.host
-            )));
-        }
-        // The second choice: every other host with a disk discards its changes.
-        for link in links_to_disks {
-            let other = link.display_name();
-            advice.push(self.discard_step(&other, host));
-            advice.push(self.connect_step(host, &other));
         }
         advice
-    }
-
-    /// The command, typed on `loser`, that discards its changes for the data of `keeper`.
-    fn discard_step(&self, loser: &str, keeper: &str) -> Advice {
-        let condition = msg!("the changes of {} can be discarded", loser);
-        let command = discard_command_on_secondary(self.resource, keeper);
-        advice_on(loser, Advice::If(condition, command))
-    }
-
-    /// The command, typed on `from` after a discard, that connects it to `to`.
-    fn connect_step(&self, from: &str, to: &str) -> Advice {
-        advice_on(from, Advice::Then(connect_command(self.resource, to)))
     }
 
     /// The same advice once for each third host, to be typed there.

@@ -1,0 +1,72 @@
+//! How much each side of a split brain has written, for the person who has to choose one.
+
+use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
+use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
+use crate::core::words::size::describe_kib;
+use crate::msg;
+
+impl<'a> Domu<'a> {
+    /// Whether a disk that only this domU uses is StandAlone on some host.
+    pub(crate) fn has_standalone_disk(&self) -> bool {
+        let mut disks = self.disks();
+        disks.any(|disk| disk.is_exclusive() && disk.replica.is_standalone())
+    }
+
+    /// Whether two hosts have both written without the other, and nothing else is in the way of
+    /// `recover --keep`. `recover` can then only ask for the choice.
+    pub(crate) fn needs_choice_of_side(&self) -> bool {
+        let is_plain = |disk: &DiskOnHost<'_>| {
+            !disk.is_shared() && disk.guests_while_disconnected.is_none() && !disk.has_failed()
+        };
+        let with_domain = self.hosts.iter().filter(|on| !on.domains.is_empty());
+        self.has_standalone_disk()
+            && self.writers().len() > 1
+            && self.disks().all(is_plain)
+            && with_domain.count() < 2
+            && !self.is_in_migration()
+    }
+
+    /// The hosts that have written without a peer.
+    pub(crate) fn writers(&self) -> Vec<&'a HostName> {
+        let hosts = self.hosts.iter();
+        let writers = hosts.filter(|on| on.kib_written_alone().is_some_and(|kib| kib > 0));
+        writers.map(|on| on.host).collect()
+    }
+
+    /// One line: `web: dom0-alpha 4 MiB, dom0-beta 1 MiB (runs it)`.
+    pub(crate) fn describe_sides(&self) -> Message {
+        let mut hosts: Vec<_> = self
+            .hosts
+            .iter()
+            .filter(|on| !on.disks.is_empty())
+            .collect();
+        hosts.sort_by_key(|on| on.host);
+        let mut sides = Vec::new();
+        for on in hosts {
+            let written = on.kib_written_alone().map_or("?".to_string(), describe_kib);
+            sides.push(match on.running_domain() {
+                Some(_) => msg!("{} {} (runs it)", on.host, written),
+                None => msg!("{} {}", on.host, written),
+            });
+        }
+        msg!("{}: {}", self.name, Message::join(sides, ", "))
+    }
+}
+
+impl DomuOnHost<'_> {
+    /// The most that a disconnected peer lacks, over all disks. `None`: DRBD does not tell.
+    fn kib_written_alone(&self) -> Option<u64> {
+        let mut sum = 0;
+        for disk in self.exclusive_disks() {
+            let is_apart = |link: &&DrbdLink<'_>| !link.is_connected() && !link.is_diskless;
+            let mut most = 0;
+            for link in disk.links.iter().filter(is_apart) {
+                most = most.max(disk.replica.kib_written_without(link.peer?)?);
+            }
+            sum += most;
+        }
+        Some(sum)
+    }
+}

@@ -1,0 +1,324 @@
+//! Plans `recover --keep HOST` for one domU: the commands that give every replica the data of the
+//! keeper. `ends` are the snapshots of all hosts that have answered, including the keeper's.
+//!
+//! The plan follows from what DRBD shows now, so an interrupted one is simply made again.
+
+use super::between_two::{advice_to_keep_other_data, has_failed_disk};
+use super::{are_unrelated, is_connected};
+use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
+use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::msg;
+
+/// A replica that gives up its changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Discard {
+    pub resource: ResourceName,
+    pub loser: HostName,
+    /// `None`: unknown.
+    pub written_kib: Option<u64>,
+}
+
+/// One run of `drbdadm`.
+#[derive(Debug, Clone)]
+pub(crate) struct DrbdStep {
+    pub host: HostName,
+    pub words: Vec<String>,
+    /// It may be done already, which DRBD 8 takes for an error. The next step tells.
+    pub may_fail: bool,
+    /// By the snapshot it is done already, but a handshake may undo that at any moment.
+    pub is_precaution: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct KeepPlan {
+    pub discards: Vec<Discard>,
+    pub steps: Vec<DrbdStep>,
+    pub warnings: Vec<Message>,
+}
+
+impl DrbdStep {
+    fn new(host: &HostName, words: &[&str]) -> DrbdStep {
+        DrbdStep {
+            host: host.clone(),
+            words: words.iter().map(|word| word.to_string()).collect(),
+            may_fail: false,
+            is_precaution: false,
+        }
+    }
+
+    /// Ends all connections, and with them an order to discard that DRBD has not yet carried out.
+    pub(crate) fn disconnect(host: &HostName, name: &ResourceName) -> DrbdStep {
+        DrbdStep {
+            may_fail: true,
+            ..DrbdStep::new(host, &["disconnect", name.as_str()])
+        }
+    }
+
+    fn connect(
+        host: &HostName,
+        resource: &ResourceSnapshot,
+        peer: &Peer,
+        _: &ConnectPermit,
+    ) -> DrbdStep {
+        DrbdStep {
+            may_fail: true,
+            is_precaution: peer.connection != Connection::StandAlone,
+            ..DrbdStep::new(
+                host,
+                &["connect", &resource.configured.connect_operand(peer)],
+            )
+        }
+    }
+
+    fn discard(
+        end: &DomuSnapshot,
+        resource: &ResourceSnapshot,
+        peer: &Peer,
+        _: &ConnectPermit,
+    ) -> DrbdStep {
+        let operand = resource.configured.connect_operand(peer);
+        match end.drbd_version {
+            Some(DrbdVersion::V83) => {
+                DrbdStep::new(&end.host, &["--", "--discard-my-data", "connect", &operand])
+            }
+            _ => DrbdStep::new(&end.host, &["connect", "--discard-my-data", &operand]),
+        }
+    }
+}
+
+impl Discard {
+    /// Whether the loser is connected to the keeper again.
+    pub(crate) fn has_worked(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
+        let loser = ends.iter().find(|end| end.host == self.loser);
+        let resource = loser.and_then(|end| end.replica(&self.resource));
+        resource.is_some_and(|resource| is_connected(resource, keeper))
+    }
+}
+
+/// Every replica that is not connected to the keeper is a loser.
+pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
+    check_is_not_shared(ends)?;
+    let mut plan = KeepPlan::default();
+    let mut connects = Vec::new();
+    for kept in &keeper.replicas {
+        let name = &kept.replica.resource;
+        check_all_have_answered(keeper, kept, ends)?;
+        for loser in ends.iter().filter(|end| is_loser(keeper, kept, end)) {
+            let (lost, towards_keeper, towards_loser) = check_replicas(keeper, kept, loser)?;
+            let loser_end = LinkEnd::of(loser, name, &keeper.host).with_policies_of(kept);
+            let keeper_end = LinkEnd::of(keeper, name, &loser.host);
+            let permit = may_connect(&loser_end, &keeper_end, ConnectIntent::GiveUpChanges)
+                .map_err(|refusal| {
+                    Note::new(refusal.message(), [refusal.advice_to_remove_policies()])
+                })?;
+
+            // DRBD refuses this while the disk is in use, and nothing has been changed by then.
+            if lost.replica.role != Role::Secondary {
+                plan.steps
+                    .push(DrbdStep::new(&loser.host, &["secondary", name.as_str()]));
+            }
+            // All losers leave first. Together they could have a quorum, which beats a discard.
+            plan.steps.push(DrbdStep::disconnect(&loser.host, name));
+            connects.push(DrbdStep::discard(loser, lost, towards_keeper, &permit));
+            connects.push(DrbdStep::connect(
+                &keeper.host,
+                kept,
+                towards_loser,
+                &permit,
+            ));
+            plan.warnings.extend(warning(kept, lost, &loser.host));
+            plan.discards.push(Discard {
+                resource: name.clone(),
+                loser: loser.host.clone(),
+                written_kib: lost.kib_written_without(&keeper.host),
+            });
+        }
+    }
+    if !plan.discards.is_empty() {
+        check_only_keeper_has_domu(keeper, ends)?;
+    }
+    plan.steps.extend(connects);
+    Ok(plan)
+}
+
+/// The connects that are left when all losers have the keeper's data: among them, and with hosts
+/// that have no disk. Any earlier, a loser could write the discarded changes back.
+pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>, Message> {
+    let mut steps = Vec::new();
+    for end in ends {
+        for resource in &end.replicas {
+            let name = &resource.replica.resource;
+            for link in resource.links().iter().filter(|link| link.is_standalone()) {
+                let other = ends
+                    .iter()
+                    .find(|it| it.host != end.host && link.may_lead_to(&it.host));
+                let (Some(peer), true) = (link.peer, other.is_some() || link.is_diskless) else {
+                    continue;
+                };
+                let far_end = match other {
+                    Some(other) => LinkEnd::of(other, name, &end.host),
+                    None => LinkEnd::far_end_of(name, link),
+                };
+                let this_end = LinkEnd::from_snapshot(&end.host, resource, Some(peer));
+                let permit = may_connect(&this_end, &far_end, ConnectIntent::KeepBothSides)
+                    .map_err(|refusal| refusal.message())?;
+                steps.push(DrbdStep::connect(&end.host, resource, peer, &permit));
+            }
+        }
+    }
+    Ok(steps)
+}
+
+/// A host without a working disk has nothing to discard.
+fn is_loser(keeper: &DomuSnapshot, kept: &ResourceSnapshot, end: &DomuSnapshot) -> bool {
+    let links = kept.links();
+    let mut to_end = links.iter().filter(|link| link.may_lead_to(&end.host));
+    end.host != keeper.host
+        && to_end.any(|link| !link.is_connected() && !link.is_diskless)
+        && !has_failed_disk(end, &kept.replica.resource)
+}
+
+/// Each side of a shared resource has the only current data of its own guests.
+fn check_is_not_shared(ends: &[DomuSnapshot]) -> Result<(), Note> {
+    for end in ends {
+        let mut shared = end.shared_replicas.iter().map(|it| &it.replica);
+        let standalone = shared.find(|it| it.is_standalone()).map(|it| &it.resource);
+        if let Some(name) = standalone.or(end.guests_while_disconnected.keys().next()) {
+            let see = msg!("See \"After a split brain\" in docs/shared-storage.md.");
+            return Err(Note::new(
+                msg!("other domUs share DRBD {}", name),
+                [Advice::Do(see)],
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// A host that was not seen may be running the domU, or have the data that is wanted.
+fn check_all_have_answered(
+    keeper: &DomuSnapshot,
+    kept: &ResourceSnapshot,
+    ends: &[DomuSnapshot],
+) -> Result<(), Note> {
+    for link in kept.links().iter().filter(|link| !link.is_diskless) {
+        let has_answered = ends
+            .iter()
+            .any(|it| it.host != keeper.host && link.may_lead_to(&it.host));
+        let is_dead = keeper
+            .dead_hosts
+            .iter()
+            .any(|dead| link.leads_to(&dead.host));
+        if !has_answered && !is_dead {
+            let what = msg!("{} has not answered", link.display_name());
+            return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
+        }
+    }
+    Ok(())
+}
+
+fn check_only_keeper_has_domu(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<(), Note> {
+    for end in ends {
+        if let Some(why) = end.read_errors.first() {
+            let what = msg!("{}: {}", end.host, why);
+            return Err(Note::new(what, [Advice::Do(msg!("Fix that first."))]));
+        }
+        if let Some(holder) = end
+            .domu_lock_holder
+            .as_ref()
+            .or(end.receive_lock_holder.as_ref())
+        {
+            let what = msg!("locked by {}", holder);
+            return Err(Note::new(what, [Advice::Do(msg!("Try again later."))]));
+        }
+        if end.host != keeper.host && !end.domains.is_empty() {
+            let what = msg!("{}: {}", end.host, end.describe_domains());
+            return Err(Note::new(what, [advice_to_keep_other_data(keeper, end)]));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses unless DRBD would copy from the keeper to the loser. Returns the loser's replica, its
+/// connection to the keeper, and the keeper's to it.
+fn check_replicas<'a>(
+    keeper: &DomuSnapshot,
+    kept: &'a ResourceSnapshot,
+    loser: &'a DomuSnapshot,
+) -> Result<(&'a ResourceSnapshot, &'a Peer, &'a Peer), Note> {
+    let name = &kept.replica.resource;
+    let see_status = |what| Note::new(what, [OwnCommand::StatusOfFleet.as_see()]);
+    let volumes = &kept.replica.volumes;
+    if volumes.is_empty() || volumes.iter().any(|volume| volume.disk.is_unusable()) {
+        return Err(see_status(msg!(
+            "{} has no usable disk of DRBD {}",
+            keeper.host,
+            name
+        )));
+    }
+    let Some(lost) = loser.replica(name).filter(|it| it.replica.is_up()) else {
+        return Err(see_status(msg!("DRBD {} is down on {}", name, loser.host)));
+    };
+    // A host that a move has left behind is no peer any more.
+    let names_keeper = lost
+        .links()
+        .iter()
+        .any(|link| link.may_lead_to(&keeper.host));
+    let peers = lost
+        .peer_towards(&keeper.host)
+        .zip(kept.peer_towards(&loser.host));
+    let Some((towards_keeper, towards_loser)) = peers.filter(|_| names_keeper) else {
+        return Err(see_status(msg!(
+            "drbd.conf does not connect {} to {}",
+            name,
+            keeper.host
+        )));
+    };
+    if lost.is_temporarily_dual_primary() != kept.is_temporarily_dual_primary() {
+        let what = msg!("DRBD {} still has the options of a migration", name);
+        return Err(Note::new(what, [Advice::recover(&keeper.domu)]));
+    }
+    // Without a split brain, DRBD 8 ignores the discard and copies the newer data.
+    let is_only_older = match (&kept.replica.data_generation, &lost.replica.data_generation) {
+        (Some(kept), Some(lost)) => lost.is_newer_than(kept),
+        _ => {
+            !LinkEnd::of(keeper, name, &loser.host).may_have_changes()
+                && lost
+                    .kib_written_without(&keeper.host)
+                    .is_some_and(|kib| kib > 0)
+        }
+    };
+    if is_only_older {
+        let what = msg!(
+            "DRBD {} has no split brain: {} only has older data",
+            name,
+            keeper.host
+        );
+        let newer = Advice::keep_data_of(&loser.host, keeper.domu.as_str());
+        return Err(Note::new(what, [newer]));
+    }
+    Ok((lost, towards_keeper, towards_loser))
+}
+
+/// What the figures do not show.
+fn warning(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> Option<Message> {
+    let (name, file) = (&kept.replica.resource, &kept.configured);
+    if are_unrelated(kept, lost) {
+        return Some(msg!(
+            "WARNING: the disks of DRBD {} have no recent data in common. All on {} is lost.",
+            name,
+            loser
+        ));
+    }
+    // Nothing shows what is on an inactive volume group.
+    (file.options.two_primaries || file.volumes.len() > 1).then(|| {
+        msg!(
+            "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
+            name
+        )
+    })
+}

@@ -1,0 +1,58 @@
+//! Explains the split brains of several domUs at once, as after the return of a dead host.
+
+use crate::core::fleet::{Domu, Fleet};
+use crate::core::words::advice::Advice;
+use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::host::context::Context;
+use crate::msg;
+
+/// Prints the choice for the domUs that need one, and returns them. A single one is left to its own
+/// `recover`, which says more.
+pub(crate) fn explain_together(
+    context: Context<'_>,
+    fleet: &Fleet,
+    except: &[DomuName],
+) -> Vec<DomuName> {
+    let all = fleet.domus();
+    let is_split = |domu: &&Domu<'_>| domu.needs_choice_of_side() && !except.contains(&domu.name);
+    let split: Vec<&Domu<'_>> = all.iter().filter(is_split).collect();
+    if split.len() < 2 {
+        return Vec::new();
+    }
+    print_sides(context, &split);
+    let standalone_count = all.iter().filter(|it| it.has_standalone_disk()).count();
+    for host in unique(split.iter().flat_map(|domu| possible_keepers(domu))) {
+        let mut names = Vec::new();
+        for domu in split
+            .iter()
+            .filter(|it| possible_keepers(it).contains(&host))
+        {
+            names.push(domu.name.as_str());
+        }
+        if names.len() == standalone_count {
+            names = vec!["ALL"];
+        }
+        context.err(msg!("  {}", Advice::keep_data_of(&host, &join(names, " "))));
+    }
+    if split.iter().any(|domu| domu.current_host().is_some()) {
+        context.err(msg!("  To keep another side, shut the domU down first."));
+    }
+    split.iter().map(|domu| domu.name.clone()).collect()
+}
+
+/// The side on which the domU runs, or else each that has written.
+fn possible_keepers(domu: &Domu<'_>) -> Vec<HostName> {
+    match domu.current_host() {
+        Some(there) => vec![there.host.clone()],
+        None => domu.writers().into_iter().cloned().collect(),
+    }
+}
+
+pub(super) fn print_sides(context: Context<'_>, domus: &[&Domu<'_>]) {
+    context.err(msg!(
+        "Split brain. Written since the replicas were last equal, at most:"
+    ));
+    for domu in domus {
+        context.err(msg!("  {}", domu.describe_sides()));
+    }
+}

@@ -1,0 +1,413 @@
+//! `xen-migrate recover DOMU… --keep HOST`: ends split brains in favour of one host.
+//!
+//! The hosts are inspected with the migration key, but changed only through root's own login, with
+//! plain `drbdadm`. So a migration key can discard no changes, and the peers may have any release.
+
+use super::{choice, report};
+use crate::cli::common::Verbosity;
+use crate::cli::migrate::DomuArgument;
+use crate::cli::xen_migrate::KeepArgs;
+use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::migration::split_brain::keep::{self, DrbdStep, KeepPlan};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::{Advice, Note, keep_command};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::exit::{CommandResult, Exit, Failure, combined_exit, failed};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join, unique};
+use crate::drbd::messages;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, SnapshotPurpose};
+use crate::host::peers::Peers;
+use crate::host::peers::signs_of_life::inspect_host;
+use crate::migration::replicas::LONGEST_RESYNC;
+use crate::migration::session::{self, Session};
+use crate::migration::verbosity;
+use crate::peer::printable;
+use crate::peer::root_login::RootLogin;
+use crate::system::{Call, SleepEnd, quoted};
+use crate::{fleet, msg};
+use std::time::Duration;
+
+/// DRBD tries to connect every ten seconds.
+const LONGEST_CONNECT: Duration = Duration::from_secs(45);
+
+pub(crate) fn run(
+    context: Context<'_>,
+    first: &DomuArgument,
+    args: &KeepArgs,
+    keeper: &HostName,
+    verbosity: Verbosity,
+) -> CommandResult {
+    verbosity::run_with(context, verbosity, &|context| {
+        let fleet = &fleet::ask_all(context, &[])?;
+        fleet::check_host_name(fleet, keeper)?;
+        let domus = select(context, fleet, first, &args.more)?;
+        let mut locks = Vec::new();
+        for domu in &domus {
+            let purpose = keep_command(domu.name.as_str(), keeper);
+            locks.push(Session::start(
+                context,
+                &fleet.here.host,
+                &domu.name,
+                &purpose,
+            )?);
+        }
+        let repair = SplitRepair {
+            context,
+            fleet,
+            keeper,
+            logins: Vec::new(),
+        };
+        repair.run(&domus, args)
+    })
+}
+
+/// The named domUs, or with `ALL` those with a StandAlone disk.
+fn select<'a>(
+    context: Context<'_>,
+    fleet: &'a Fleet,
+    first: &DomuArgument,
+    more: &[DomuName],
+) -> CommandResult<Vec<Domu<'a>>> {
+    let DomuArgument::Domu(first) = first else {
+        if !more.is_empty() {
+            return Err(Failure::new(
+                Exit::Usage,
+                msg!("name domUs, or ALL, but not both"),
+            ));
+        }
+        return Ok(fleet
+            .domus()
+            .into_iter()
+            .filter(Domu::has_standalone_disk)
+            .collect());
+    };
+    let names = unique([first].into_iter().chain(more).cloned());
+    if let Some(unknown) = fleet.unknown_domus(&names).first() {
+        return Err(fleet::domu_not_found(
+            context,
+            &inspect_host(context)?,
+            unknown,
+        ));
+    }
+    Ok(fleet.domus_named(&names))
+}
+
+struct SplitRepair<'a> {
+    context: Context<'a>,
+    fleet: &'a Fleet,
+    keeper: &'a HostName,
+    logins: Vec<(HostName, RootLogin<'a>)>,
+}
+
+impl SplitRepair<'_> {
+    fn run(mut self, domus: &[Domu<'_>], args: &KeepArgs) -> CommandResult {
+        let context = self.context;
+        let (mut chosen, mut plans, mut exits) = (Vec::new(), Vec::new(), Vec::new());
+        for domu in domus {
+            match self.plan(domu, &self.inspect(domu)?) {
+                Ok(plan) if plan.discards.is_empty() && !domu.has_standalone_disk() => {}
+                Ok(plan) => {
+                    chosen.push(domu);
+                    plans.push(plan);
+                }
+                Err(why) => {
+                    session::print_note(context, &domu.name, &why);
+                    exits.push(Exit::Refused);
+                }
+            }
+        }
+        if chosen.is_empty() {
+            context.out(if exits.is_empty() {
+                msg!("Nothing to recover.")
+            } else {
+                msg!("No changes made.")
+            });
+            return Ok(combined_exit(&exits));
+        }
+
+        choice::print_sides(context, &chosen);
+        for warning in unique(plans.iter().flat_map(|plan| &plan.warnings)) {
+            context.err(warning.clone());
+        }
+        let steps: Vec<&DrbdStep> = plans.iter().flat_map(|plan| &plan.steps).collect();
+        if args.dry_run {
+            for (host, commands) in by_hand(&steps) {
+                context.out(msg!("On {}: {}", host, Message::command(commands)));
+            }
+            context.out(msg!("No changes made (dry run)."));
+            return Ok(combined_exit(&exits));
+        }
+        for step in &steps {
+            self.log_in(&step.host)
+                .map_err(|why| self.refusal_without_login(why, &steps))?;
+        }
+        let losers = unique(
+            plans
+                .iter()
+                .flat_map(|plan| &plan.discards)
+                .map(|it| &it.loser),
+        );
+        if !args.yes && !losers.is_empty() {
+            let losers = join(losers, ", ");
+            context.confirm(&msg!(
+                "Keep {}, and discard the changes of {} for good? [y/N]",
+                self.keeper,
+                losers
+            ))?;
+        }
+
+        // All discards are begun before any is waited for, so that the resyncs run side by side.
+        let mut begun = Vec::new();
+        for (domu, plan) in chosen.into_iter().zip(plans) {
+            begun.push((domu, self.begin(domu, &plan).map(|()| plan)));
+        }
+        for (domu, begun) in begun {
+            let ended = begun.and_then(|plan| self.finish(domu, &plan));
+            exits.push(ended.as_ref().map_or(Exit::Failed, |()| Exit::Done));
+            match ended {
+                Ok(()) => context.out(msg!(
+                    "{}: all replicas get the data of {}.",
+                    domu.name,
+                    self.keeper
+                )),
+                Err(failure) => context.err(msg!("{}: {}", domu.name, failure.text())),
+            }
+        }
+        if exits.contains(&Exit::Done) {
+            context.out(msg!(
+                "To clean up, and bring every domU home: {}",
+                OwnCommand::Rebalance
+            ));
+        }
+        Ok(combined_exit(&exits))
+    }
+
+    /// The snapshots of this host, and of the other hosts of the disks that answer.
+    fn inspect(&self, domu: &Domu<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+        let (system, us) = (self.context.system, &self.fleet.here.host);
+        let own = domu.disks().filter(|disk| disk.is_exclusive());
+        let resources: Vec<ResourceName> = unique(own.map(|disk| disk.name().clone()));
+        let mut hosts = Vec::new();
+        for there in domu.on_other_answering_hosts() {
+            add_host(&mut hosts, self.fleet.contact_name_of(there.host));
+        }
+        for host in domu
+            .disks()
+            .flat_map(|disk| &disk.links)
+            .flat_map(|link| &link.hosts)
+        {
+            if self.fleet.has_answered(host) && domu.on(host).is_none() {
+                add_host(&mut hosts, host);
+            }
+        }
+        let host_state = inspect::host_state(system, self.context.toolstack)?;
+        let here = host_state.snapshot(system, &domu.name, &resources, SnapshotPurpose::Sending)?;
+        let others =
+            Peers::new(system, us).ask_all(system, &hosts, &[(domu.name.clone(), resources)]);
+        Ok([here].into_iter().chain(others).collect())
+    }
+
+    fn plan(&self, domu: &Domu<'_>, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
+        let is_keeper = |end: &&DomuSnapshot| {
+            end.host.same_host(self.keeper) && end.all_replicas().next().is_some()
+        };
+        let Some(keeper) = ends.iter().find(is_keeper) else {
+            let what = msg!("{} has not answered, or lacks its disks", self.keeper);
+            return Err(Note::new(what, [OwnCommand::Where(&domu.name).as_see()]));
+        };
+        let plan = keep::plan(keeper, ends)?;
+        // A move disconnects the only current copy on purpose.
+        for job in self
+            .fleet
+            .inventories()
+            .iter()
+            .flat_map(|it| &it.unfinished_disks)
+        {
+            if plan
+                .discards
+                .iter()
+                .any(|it| it.resource == job.resource && it.written_kib != Some(0))
+            {
+                return Err(report::unfinished_job_note(job));
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Runs the steps of the plan that was shown, unless the hosts now lead to another one.
+    fn begin(&mut self, domu: &Domu<'_>, shown: &KeepPlan) -> CommandResult<()> {
+        if self.context.should_stop() {
+            return Err(failed(msg!("Cancelled. No changes made.")));
+        }
+        let plan = self.plan(domu, &self.inspect(domu)?);
+        let plan = plan.map_err(|why| Failure::of_note(Exit::Failed, why))?;
+        if plan.discards != shown.discards {
+            return Err(failed(msg!("DRBD has changed meanwhile")).with_advice(self.again(domu)));
+        }
+        for discard in &plan.discards {
+            let (name, loser, keeper) = (&discard.resource, &discard.loser, self.keeper);
+            self.context.system.log(&format!(
+                "recover {}: discarding {name} on {loser}, keeping {keeper}",
+                domu.name
+            ));
+        }
+        self.perform(domu, &plan.steps)
+    }
+
+    /// Waits until the losers are connected to the keeper, and then connects what is left.
+    fn finish(&mut self, domu: &Domu<'_>, plan: &KeepPlan) -> CommandResult<()> {
+        let keeper = self.keeper;
+        let are_joined =
+            |ends: &[DomuSnapshot]| plan.discards.iter().all(|it| it.has_worked(keeper, ends));
+        let mut ends = self.wait_until(domu, LONGEST_CONNECT, are_joined)?;
+        if !are_joined(&ends) {
+            let mut left = plan.discards.clone();
+            left.retain(|it| !it.has_worked(keeper, &ends));
+            let steps = left
+                .iter()
+                .map(|it| DrbdStep::disconnect(&it.loser, &it.resource));
+            self.perform(domu, &Vec::from_iter(steps))?;
+            let rebuild = msg!(
+                "Disks with unrelated data cannot be joined: give {} new metadata.",
+                left[0].loser
+            );
+            return Err(failed(msg!("DRBD {} has not connected.", left[0].resource))
+                .with_advice(Advice::See("dmesg | grep drbd".to_string()))
+                .with_advice(Advice::Do(rebuild))
+                .with_advice(self.again(domu)));
+        }
+        let is_idle = |ends: &[DomuSnapshot]| {
+            !ends
+                .iter()
+                .flat_map(|end| &end.replicas)
+                .any(|it| is_resyncing(&it.replica))
+        };
+        if keep::remaining_connects(&ends).is_ok_and(|steps| steps.is_empty()) {
+            return Ok(());
+        }
+        if !is_idle(&ends) {
+            let minutes = LONGEST_RESYNC.as_secs() / 60;
+            self.context
+                .warn(msg!("Waiting up to {} min for the resync ...", minutes));
+            ends = self.wait_until(domu, LONGEST_RESYNC, is_idle)?;
+        }
+        if !is_idle(&ends) || !are_joined(&ends) {
+            return Err(
+                failed(msg!("The resync of {} is still running.", domu.name))
+                    .with_advice(self.again(domu)),
+            );
+        }
+        self.perform(domu, &keep::remaining_connects(&ends).map_err(failed)?)
+    }
+
+    /// Returns the last snapshots, also if the time is over or the wait is interrupted.
+    fn wait_until(
+        &self,
+        domu: &Domu<'_>,
+        limit: Duration,
+        is_done: impl Fn(&[DomuSnapshot]) -> bool,
+    ) -> CommandResult<Vec<DomuSnapshot>> {
+        let until = self.context.system.clock() + limit;
+        loop {
+            let ends = self.inspect(domu)?;
+            if is_done(&ends)
+                || self.context.system.clock() >= until
+                || self.context.sleep(Duration::from_secs(3)) == SleepEnd::Interrupted
+            {
+                return Ok(ends);
+            }
+        }
+    }
+
+    fn again(&self, domu: &Domu<'_>) -> Advice {
+        Advice::If(
+            msg!("that is resolved"),
+            keep_command(domu.name.as_str(), self.keeper),
+        )
+    }
+
+    fn perform(&mut self, domu: &Domu<'_>, steps: &[DrbdStep]) -> CommandResult<()> {
+        for step in steps {
+            self.context
+                .step(msg!("  {}: {}", step.host, command_of(step)));
+            let done = self
+                .log_in(&step.host)
+                .and_then(|()| self.run_drbdadm(step));
+            done.map_err(|why| failed(why).with_advice(self.again(domu)))?;
+        }
+        Ok(())
+    }
+
+    fn run_drbdadm(&self, step: &DrbdStep) -> Result<(), Message> {
+        let call = match self.logins.iter().find(|(host, _)| *host == step.host) {
+            Some((_, login)) => login.call_with_input(&command_of(step), Vec::new()),
+            None => Call::new("drbdadm", step.words.clone()),
+        };
+        let output = self.context.system.run(&call.marked_as_change())?;
+        let has_ssh_failed = matches!(output.code(), Some(255) | None);
+        if output.is_success() || (step.may_fail && !has_ssh_failed) {
+            return Ok(());
+        }
+        let why = messages::lines(&printable(&output.stderr)).join("; ");
+        Err(msg!("{}: {}: {}", step.host, command_of(step), why))
+    }
+
+    /// Makes sure that root's own ssh leads to that very host. This one needs no login.
+    fn log_in(&mut self, host: &HostName) -> Result<(), Message> {
+        if *host == self.fleet.here.host || self.logins.iter().any(|(known, _)| known == host) {
+            return Ok(());
+        }
+        let mut login =
+            RootLogin::find_route(self.context.system, self.fleet.contact_name_of(host));
+        let is_that_host = |login: &RootLogin<'_>| {
+            let output = login.run_without_prompt("uname -n");
+            output.is_some_and(|it| it.stdout.lines().last() == Some(host.as_str()))
+        };
+        let is_in = is_that_host(&login)
+            || (self.context.console.is_interactive()
+                && login.log_in_at_terminal()
+                && is_that_host(&login));
+        if !is_in {
+            return Err(msg!("Root cannot log in to {} from here.", host));
+        }
+        self.logins.push((host.clone(), login));
+        Ok(())
+    }
+
+    fn refusal_without_login(&self, why: Message, steps: &[&DrbdStep]) -> Failure {
+        let mut advice = Vec::new();
+        for (host, commands) in by_hand(steps) {
+            let step = if advice.is_empty() {
+                Advice::If(msg!("{} has the data to keep", self.keeper), commands)
+            } else {
+                Advice::Then(commands)
+            };
+            advice.push(step.on(&host).as_seen_from(&self.fleet.here.host));
+        }
+        Failure::of_note(
+            Exit::Refused,
+            Note::new(msg!("{}\nNo changes made.", why), advice),
+        )
+    }
+}
+
+fn command_of(step: &DrbdStep) -> String {
+    format!(
+        "drbdadm {}",
+        join(step.words.iter().map(|word| quoted(word)), " ")
+    )
+}
+
+/// The steps as a person would type them, a line for each visit to a host.
+fn by_hand(steps: &[&DrbdStep]) -> Vec<(HostName, String)> {
+    let mut lines: Vec<(HostName, String)> = Vec::new();
+    for step in steps.iter().filter(|step| !step.is_precaution) {
+        match lines.last_mut() {
+            Some((host, line)) if *host == step.host => *line += &format!("; {}", command_of(step)),
+            _ => lines.push((step.host.clone(), command_of(step))),
+        }
+    }
+    lines
+}
