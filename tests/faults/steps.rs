@@ -45,7 +45,9 @@ pub fn perform(world: &mut World, line: &'static str) -> Result<Option<Ran>, End
         ["with", "a", "cluster"] if world.layout.cluster.is_some() => return perform(world, rest),
         ["with", host] if world.services.hosts.contains(&host) => return perform(world, rest),
         ["with", ..] => {}
-        ["set", "up", "from", host] => return type_in(world, host, &world.setup_command()),
+        ["set", "up", "from", host, ref options @ ..] => {
+            return type_in(world, host, &world.setup_command(options));
+        }
         ["follow", "the", "advice"] => {
             let_things_settle(world)?;
             recovery::follow_status(world, world.in_service()[0])?;
@@ -126,6 +128,7 @@ fn lose(world: &mut World, host: Host) -> Result<Option<Ran>, Ended> {
 fn install(world: &mut World, host: Host) -> Result<(), Ended> {
     world.scrapped.retain(|it| *it != host);
     world.play(format!("replace {host}"))?;
+    world.play(format!("new host key {host}"))?;
     world.play(format!("file {host} /root/domu/vmlinuz: kernel"))?;
     if world.layout.cluster.is_some() {
         world.play(format!("pacemaker {host}"))?;

@@ -98,7 +98,7 @@ impl World {
                 self.accept_bmcs(host)?;
             }
         }
-        let ran = self.run(ALPHA, &self.setup_command())?;
+        let ran = self.run(ALPHA, &self.setup_command(&[]))?;
         assert_eq!(ran.code, 0, "{}", ran.err);
         services::react(self)?;
         self.play("pass 1s")?;
@@ -116,9 +116,10 @@ impl World {
         ))
     }
 
-    pub fn setup_command(&self) -> String {
-        let members = self.hosts_where(has_a_disk);
-        self.layout.setup_command(members.len())
+    pub fn setup_command(&self, options: &[&str]) -> String {
+        let members = self.hosts_where(has_a_disk).len() + usize::from(options.contains(&"--add"));
+        let command = self.layout.setup_command(members);
+        [&[command.as_str()], options].concat().join(" ")
     }
 
     /// A copy in which no daemon acts.
