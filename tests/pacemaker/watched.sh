@@ -115,9 +115,10 @@ stalls() {
 	./cluster thaw "$1"
 }
 
-# The executable of 0.7.0. It is built at the first time.
+# The executable of 0.7.0. It is built at the first time. Pacemaker's own user cannot read root's cache.
 released_tool() {
-	../released/build-old 126d3abc
+	cp "$(../released/build-old 126d3abc)" "$dir/released"
+	echo "$dir/released"
 }
 
 has_fenced() {
