@@ -18,7 +18,7 @@ pub(crate) fn failed_disk_problem(
     // Without a good peer, the failed disk may have the only copy of some writes. With several
     // peers, a new one could join two sides of a split that is not seen from here.
     let is_safe = matches!(&disk.links[..], [peer] if peer.is_connected() && peer.is_up_to_date());
-    let advice = is_safe.then(|| Advice::replace_disk(disk.name()));
+    let advice = (is_safe || replica.has_late_disk).then(|| Advice::attach_disk(disk.name()));
     let what = if replica.has_late_disk {
         replica.describe_late_disk()
     } else {

@@ -43,9 +43,10 @@ impl Problem {
             // These are critical even while the domU runs.
             _ if self.severity(Verdict::Running) == Severity::Critical => Urgency::DataInDanger,
             _ if self.needs_recover() => Urgency::UnfinishedMigration,
-            Problem::DrbdDown(_) | Problem::PrimaryWithoutDomu(..) | Problem::DiskUsedBy(..) => {
-                Urgency::DiskNotFree
-            }
+            Problem::DrbdDown(_)
+            | Problem::DiskLate(..)
+            | Problem::PrimaryWithoutDomu(..)
+            | Problem::DiskUsedBy(..) => Urgency::DiskNotFree,
             _ if self.tells_of_outage() => Urgency::Down,
             _ => Urgency::Other,
         }

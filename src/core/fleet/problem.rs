@@ -208,6 +208,8 @@ pub enum Problem {
         peer: PeerName,
         is_replicated: bool,
     },
+    /// The backing device on that host has not appeared since its boot.
+    DiskLate(ResourceName, HostName),
     /// The resource has no quorum, because these hosts are not connected.
     NoQuorum {
         resource: ResourceName,
@@ -564,6 +566,11 @@ impl DomuProblem {
                 "local disk of {} failed, running on the disk of {}",
                 resource,
                 peer.display_name
+            ),
+            Problem::DiskLate(name, host) => msg!(
+                "the backing device of {} on {} has not appeared since the boot",
+                name,
+                host
             ),
             Problem::NoDiskLeft(name) => {
                 msg!("no disk of {} is left, neither here nor connected", name)

@@ -39,6 +39,7 @@ impl Problem {
         match self {
             Problem::LocalDiskFailed { resource, .. }
             | Problem::PeerDiskFailed { resource, .. }
+            | Problem::DiskLate(resource, _)
             | Problem::NoDiskLeft(resource)
             | Problem::OnlyOlderDisk(resource, _) => Some(resource),
             _ => None,
@@ -231,14 +232,19 @@ impl DomuProblem {
                 .iter()
                 .flat_map(|host| {
                     [
+                        Advice::attach_disk(resource).on(host),
                         Advice::replace_disk(resource).on(host),
                         Advice::rebuild_disks(&[resource], host),
                     ]
                 })
                 .collect(),
+            Problem::DiskLate(name, host) => vec![
+                Advice::attach_disk(name).on(host),
+                Advice::rebuild_disks(&[name], host),
+            ],
             Problem::NoDiskLeft(name) => {
                 let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
-                vec![attach_again(name), Advice::Do(restore)]
+                vec![Advice::attach_disk(name), Advice::Do(restore)]
             }
             Problem::NoDiskReached(_, peers) => {
                 let hosts = join(peers.iter().map(|peer| &peer.display_name), ", ");
@@ -248,7 +254,7 @@ impl DomuProblem {
                 ))]
             }
             Problem::OnlyOlderDisk(name, _) => vec![
-                attach_again(name),
+                Advice::attach_disk(name),
                 // `status` then names the hosts with that older data.
                 Advice::If(
                     msg!("the newer data cannot be rescued"),
@@ -289,7 +295,7 @@ impl DomuProblem {
     /// The advice for a running domU whose disk on this host has failed, while a peer's is good.
     fn advice_for_failed_disk(&self, resource: &ResourceName, can_migrate: bool) -> Vec<Advice> {
         let mut advice = vec![
-            attach_again(resource),
+            Advice::attach_disk(resource),
             Advice::replace_disk(resource),
             Advice::rebuild_disks(&[resource], &self.host),
         ];
@@ -405,11 +411,4 @@ fn choose_older_disk(
         advice.push(Advice::accept_data_of(name, host));
     }
     advice
-}
-
-/// The advice to attach a failed disk that a running domU uses. Unlike `attach_and_compare`, it
-/// leaves the connections as they are.
-fn attach_again(name: &ResourceName) -> Advice {
-    let attach = format!("drbdadm attach {name}");
-    Advice::If(msg!("the disk is in order"), attach)
 }

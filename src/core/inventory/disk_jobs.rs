@@ -51,6 +51,13 @@ impl UnfinishedDisk {
     }
 }
 
+/// Only a try tells a new disk that has failed from one that the job has yet to attach.
+fn lacks_a_disk(replica: &Replica) -> bool {
+    let mut of_peers = replica.peers.iter().flat_map(|peer| &peer.volumes);
+    replica.volumes.iter().any(|it| it.disk.is_lost())
+        || of_peers.any(|it| !it.client && it.disk.is_lost())
+}
+
 impl Inventory {
     pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
         self.unfinished_disks.iter().any(|it| it.resource == *name)
@@ -112,9 +119,17 @@ impl Inventory {
         }
         for command in unique(jobs.iter().map(|job| &job.command)) {
             let its_jobs = jobs.iter().filter(|job| job.command == *command);
-            let disks = join(its_jobs.map(|job| &job.resource), ", ");
+            let names = Vec::from_iter(its_jobs.map(|job| &job.resource));
+            let disks = join(&names, ", ");
             let what = msg!("the work on these disks is not finished: {}", disks);
-            let advice = Advice::If(msg!("it was interrupted"), command.clone());
+            let mut replicas = hosts.iter().chain([&self]).flat_map(|it| &it.replicas);
+            let condition = if replicas.any(|it| names.contains(&&it.resource) && lacks_a_disk(it))
+            {
+                msg!("it was interrupted, and no disk is broken")
+            } else {
+                msg!("it was interrupted")
+            };
+            let advice = Advice::If(condition, command.clone());
             problems.push(HostProblem::of_kind(
                 ProblemKind::DiskJob,
                 what,

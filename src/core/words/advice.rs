@@ -102,6 +102,14 @@ impl Advice {
         Advice::If(msg!("its memory need not be examined"), command)
     }
 
+    /// Comes before any advice that makes new metadata.
+    pub(crate) fn attach_disk(name: &ResourceName) -> Advice {
+        Advice::If(
+            msg!("the disk is in order"),
+            format!("drbdadm attach {name}"),
+        )
+    }
+
     pub(crate) fn replace_disk(name: &ResourceName) -> Advice {
         let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
         Advice::If(msg!("the disk has been replaced"), command)

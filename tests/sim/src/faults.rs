@@ -69,6 +69,8 @@ pub enum Action {
     FailDisk(String, String),
     /// A blank disk takes its place.
     ReplaceDisk(String, String),
+    /// Whether the backing device is absent, as it can be at a boot: host, resource.
+    LateDisk(String, String, bool),
     /// A program of the host, such as udev, reads from the resource.
     ReadDisk(String, String),
     /// Writes a file: host, path, text.

@@ -618,6 +618,9 @@ impl Lab {
             Action::NewHostKey(host) => programs::host_keys::renew(self, host),
             Action::FailDisk(host, resource) => self.with(|f| f.fail_disk(host, resource)),
             Action::ReplaceDisk(host, resource) => self.with(|f| f.replace_disk(host, resource)),
+            Action::LateDisk(host, resource, is_late) => self.with(|f| {
+                f.replica_mut(host, resource).expect("a replica").is_late = *is_late;
+            }),
             Action::ReadDisk(host, resource) => {
                 self.with(|f| f.request(host, resource));
             }

@@ -210,6 +210,7 @@ impl<'a> Domu<'a> {
 
     /// Wraps a problem that was found on one host, with the facts that its advice needs.
     pub(crate) fn problem_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
+        let problem = self.late_disk_behind(on, &problem).unwrap_or(problem);
         // Some problems advise to connect a resource, or to attach a disk. That may not be safe.
         let connect_refusal = problem.resource_to_connect().and_then(|name| {
             let disk = on.disk(name)?;
@@ -232,6 +233,17 @@ impl<'a> Domu<'a> {
             must_wait: self.must_advice_wait(on, &problem),
             problem,
         }
+    }
+
+    /// DRBD shows a late disk like a failed one. Only its host can tell them apart.
+    fn late_disk_behind(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Option<Problem> {
+        let (name, host) = match problem {
+            Problem::PeerDiskFailed { resource, peer, .. } => (resource, peer.host.as_ref()?),
+            Problem::OnlyDiskDisconnected(name, _) => (name, on.host),
+            _ => return None,
+        };
+        let is_late = self.on(host)?.disk(name)?.replica.has_late_disk;
+        is_late.then(|| Problem::DiskLate(name.clone(), host.clone()))
     }
 
     /// Whether attaching the failed disk of a resource could join the two sides of a split.

@@ -55,6 +55,10 @@ pub(in crate::core::start) fn objection_to_data(
     configured: &ResourceConfig,
     facts: &StartFacts<'_>,
 ) -> Option<Note> {
+    if replica.has_late_disk {
+        let attach = Advice::attach_disk(&replica.resource);
+        return Some(Note::new(replica.describe_late_disk(), [attach]));
+    }
     objection_to_unattached_peer_disk(replica, configured, facts)
         .or_else(|| objection_to_local_disk(replica, configured))
 }
@@ -107,13 +111,13 @@ fn objection_to_local_disk(replica: &Replica, configured: &ResourceConfig) -> Op
         // If a peer is missing, the failed disk may be the only one that has what was written
         // since that peer was lost.
         let advice = if replica.is_connected() {
-            Advice::replace_disk(name)
+            vec![Advice::attach_disk(name), Advice::replace_disk(name)]
         } else {
-            Advice::Do(msg!(
+            vec![Advice::Do(msg!(
                 "It may have the last writes. Rescue its data before you replace it."
-            ))
+            ))]
         };
-        return Some(Note::new(what, Some(advice)));
+        return Some(Note::new(what, advice));
     }
     let is_resync =
         |v: &PeerVolume| !matches!(v.replication, Replication::Established | Replication::Off);

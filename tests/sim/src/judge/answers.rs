@@ -162,6 +162,15 @@ pub(super) fn is_nothing_at_work(asked: &Question<'_>) -> Answer {
     truth::is_calm(asked.fleet).into()
 }
 
+pub(super) fn is_calm_on_working_disks(asked: &Question<'_>) -> Answer {
+    let mut replicas = asked.fleet.resources.iter().flat_map(|it| it.on.values());
+    either(
+        replicas.any(|it| it.broken),
+        Answer::Later,
+        is_nothing_at_work(asked),
+    )
+}
+
 pub(super) fn are_all_outlets_on(asked: &Question<'_>) -> Answer {
     let mut hosts = asked.fleet.hosts.values();
     hosts.all(|host| host.outlets_off.is_empty()).into()
@@ -297,7 +306,7 @@ pub(super) fn is_sound(asked: &Question<'_>) -> Answer {
 
 pub(super) fn are_disks_blank(asked: &Question<'_>) -> Answer {
     let replicas = asked.replicas_on(asked.host());
-    (!replicas.is_empty() && replicas.iter().all(|it| it.blank)).into()
+    (!replicas.is_empty() && replicas.iter().all(|it| it.blank && !it.broken)).into()
 }
 
 /// The command ends with the host of that volume.

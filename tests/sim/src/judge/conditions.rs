@@ -106,6 +106,10 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("its logical volume is gone", is_volume_gone),
     ("it can go on", can_disk_job_go_on),
     ("it was interrupted", is_nothing_at_work),
+    (
+        "it was interrupted, and no disk is broken",
+        is_calm_on_working_disks,
+    ),
     // What an operator who wants all in order agrees to.
     ("NAME should run", gladly),
     ("it should run here", gladly),

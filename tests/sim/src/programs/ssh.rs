@@ -40,6 +40,12 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     if args == ["-Q", "cipher"] {
         return Printed::ok(ciphers(ctx).join("\n") + "\n");
     }
+    if let [.., "-b", _, "-p", port, "--", address, _] = args
+        && ctx.lab.with(|f| is_drbd_cut(f, ctx.host, address))
+    {
+        let text = format!("ssh: connect to host {address} port {port}: Connection timed out\n");
+        return Printed::fail(255, text);
+    }
     let connection = match connect(ctx, args) {
         Ok(connection) => connection,
         Err(printed) => return printed,
@@ -49,6 +55,12 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         as_process(ctx, &connection.there, &connection.argv, environment)
     });
     finish_answer(ctx, &connection, printed)
+}
+
+/// A cut of DRBD's link drops all that is sent to its ports.
+fn is_drbd_cut(fleet: &Fleet, host: &str, address: &str) -> bool {
+    let mut hosts = fleet.hosts.values();
+    hosts.any(|it| it.drbd_address() == address && !fleet.drbd_path(host, &it.name))
 }
 
 /// There is no shell here, so this does what the script of `xen-migrate setup --install` does for

@@ -99,6 +99,8 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
         ["replace", host] => Action::Replace(s(host)),
         ["fail", "disk", host, resource] => Action::FailDisk(s(host), s(resource)),
         ["replace", "disk", host, resource] => Action::ReplaceDisk(s(host), s(resource)),
+        ["delay", "disk", host, resource] => Action::LateDisk(s(host), s(resource), true),
+        ["activate", "disk", host, resource] => Action::LateDisk(s(host), s(resource), false),
         ["read", "disk", host, resource] => Action::ReadDisk(s(host), s(resource)),
         ["write", host, path, ..] => {
             let written = text

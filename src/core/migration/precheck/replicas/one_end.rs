@@ -198,7 +198,7 @@ fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<Disk
             "{} has no disk on purpose. While DRBD is connected to all hosts, stop the domU and start it on the other host.",
             host
         )),
-        Disk::Diskless | Disk::Failed => Advice::replace_disk(name).on(host),
+        Disk::Diskless | Disk::Failed => Advice::attach_disk(name).on(host),
         _ => Advice::Do(msg!("Restore that disk.")),
     };
     let what = msg!("{}/{} is {} on {}", name, volume.number, volume.disk, host);

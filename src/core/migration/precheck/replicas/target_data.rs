@@ -33,7 +33,7 @@ pub(crate) fn failed_disk_problem(
         to,
         lost.disk
     );
-    Some((what, Advice::replace_disk(name).on(to)))
+    Some((what, Advice::attach_disk(name).on(to)))
 }
 
 /// The problem of a target whose disk may not have the same data as that of the source.
