@@ -81,7 +81,7 @@ impl Domu<'_> {
     }
 
     /// Whether the domU is kept off, or a host cannot read its mark, which may be that of a `stop`.
-    pub(super) fn may_be_kept_off(&self) -> bool {
+    pub(in crate::core::fleet) fn may_be_kept_off(&self) -> bool {
         self.placement.desired_state != DesiredState::Running
     }
 }

@@ -8,10 +8,54 @@ use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
+use crate::core::host_facts::contact::Ability;
+use crate::core::stored::status_file::MigrationState;
+use crate::core::words::names::HostName;
 
 impl<'a> Domu<'a> {
+    /// The problem of a lost link, and that of a stop which a start here would end.
+    pub(super) fn lost_link_problems(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> Vec<Problem> {
+        let starts_here = self.host_to_start_without_link() == Some(on.host);
+        let mut problems = Vec::from_iter(starts_here.then_some(Problem::Stopped));
+        problems.extend(self.lost_link_problem(on, disk, link));
+        problems
+    }
+
+    /// Where a stopped domU can start once the other hosts have outdated their replicas. If another
+    /// host turns out to have newer data, the refusal of that start names it.
+    fn host_to_start_without_link(&self) -> Option<&HostName> {
+        if self.location != Location::Stopped || self.may_be_kept_off() || self.is_in_migration() {
+            return None;
+        }
+        self.first_host_that_wants_it()?;
+        let can_be_outdated = |on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>, link: &DrbdLink<'a>| {
+            let other = link.host().and_then(|host| self.on(host));
+            other.is_some_and(|other| {
+                other.release.supports(Ability::OutdatesByGeneration)
+                    && is_trying_to_reach(other, on, disk)
+                    && other.disk(disk.name()).is_some_and(|it| !it.has_failed())
+            })
+        };
+        let is_fit = |on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>| {
+            let mut lost = disk.links.iter().filter(|link| !link.is_connected());
+            !disk.is_shared()
+                && disk.replica.may_be_newest()
+                && lost.all(|link| link.is_trying_to_connect() && can_be_outdated(on, disk, link))
+        };
+        let fit = self.hosts.iter().filter(|on| {
+            on.can_start() && on.start_refusal().is_none() && on.disks.iter().all(|d| is_fit(on, d))
+        });
+        let best = fit.max_by_key(|on| (on.has_state(MigrationState::Visiting), on.is_home()))?;
+        Some(best.host)
+    }
+
     /// The problem of a lost link. `None` if it is reported elsewhere.
-    pub(super) fn lost_link_problem(
+    fn lost_link_problem(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
@@ -101,6 +145,8 @@ impl<'a> Domu<'a> {
                 }
                 // The other host does not even try to connect, so it has a problem of its own.
                 Some(other) if !is_trying_to_reach(other, on, disk) => LinkFix::Nothing,
+                // The start comes first.
+                _ if self.host_to_start_without_link().is_some() => LinkFix::Nothing,
                 // Both hosts are up, so the fault is between them.
                 _ => LinkFix::RepairLink,
             };

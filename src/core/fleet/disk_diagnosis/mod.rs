@@ -40,7 +40,7 @@ impl<'a> Domu<'a> {
         problems.extend(self.failed_disk_while_down(on, disk));
         for link in &disk.links {
             if link.is_trying_to_connect() {
-                problems.extend(self.lost_link_problem(on, disk, link));
+                problems.extend(self.lost_link_problems(on, disk, link));
             } else if is_missing_in_kernel(link) {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
