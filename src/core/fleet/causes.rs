@@ -36,7 +36,7 @@ pub(crate) struct CausedProblem {
 impl DomuProblem {
     pub(crate) fn cause(&self) -> Option<(Cause, Option<ResourceName>)> {
         // The usual fix is not safe for this domU, or not yet due.
-        if self.must_wait || self.would_bridge_a_split || self.connect_refusal.is_some() {
+        if self.is_deferred || self.would_bridge_a_split || self.connect_refusal.is_some() {
             return None;
         }
         let host = self.host.clone();

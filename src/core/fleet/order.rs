@@ -68,8 +68,7 @@ impl Domu<'_> {
         let mut first = None;
         for found in problems.iter_mut().filter(|found| found.has_command()) {
             let kind = (found.problem.urgency(), discriminant(&found.problem));
-            found.must_wait =
-                *first.get_or_insert(kind) != kind && found.problem != Problem::StandAlone;
+            found.is_deferred = *first.get_or_insert(kind) != kind;
         }
         problems
     }

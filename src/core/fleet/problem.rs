@@ -30,6 +30,8 @@ pub struct DomuProblem {
     pub(super) how_to_start: Advice,
     /// The command that mends it is refused until another problem is solved.
     pub(super) must_wait: bool,
+    /// A more urgent problem of the domU has the command.
+    pub(super) is_deferred: bool,
     /// What stands for `recover`, which may have to wait for another host.
     pub(super) how_to_recover: Vec<Advice>,
     /// Why the usual advice, which connects DRBD, must not be followed.
@@ -179,8 +181,8 @@ pub enum Problem {
     SecondWriter(DomuName, HostName),
     /// No other host has this shared resource as Primary. The given host could be promoted.
     SharedNotPromoted(ResourceName, HostName),
-    /// The domU is not running here, and one of its disks is not there: a volume is not active, or
-    /// a file system is not mounted.
+    /// The domU is not running here, and cannot start: a volume is not active, a file system is not
+    /// mounted, or its host has foreseen another refusal.
     DiskMissing(Note),
     NotConnected {
         peer: PeerName,
@@ -280,6 +282,8 @@ pub enum PrimaryFix {
     Recover,
     /// This is safe: DRBD does not demote a disk that is in use.
     DemoteHere,
+    /// The host has a domain without a name, which may hold the disk open.
+    AwaitNamelessDomain,
     /// The domU is here, and may be running on this peer as well.
     Inspect(PeerName),
 }
@@ -358,6 +362,15 @@ impl Problem {
                 | Problem::IoSuspended(..)
                 | Problem::NoDiskReached(..)
                 | Problem::ResyncStalled(..)
+        )
+    }
+
+    /// Whether another domain has a disk of the domU open, as after a rename.
+    pub(crate) fn is_disk_held(&self) -> bool {
+        matches!(
+            self,
+            Problem::DiskUsedBy(..)
+                | Problem::PrimaryWithoutDomu(_, PrimaryFix::AwaitNamelessDomain)
         )
     }
 
@@ -534,6 +547,11 @@ impl DomuProblem {
             Problem::DiskUsedBy(name, user) | Problem::ConfigHasDiskOf(name, user) => {
                 msg!("its disk {} is in use by {}", name, user)
             }
+            Problem::PrimaryWithoutDomu(name, PrimaryFix::AwaitNamelessDomain)
+            | Problem::DualPrimary(name, PrimaryFix::AwaitNamelessDomain) => msg!(
+                "DRBD {} is Primary here, and the ended domain (null) may still hold it",
+                name
+            ),
             Problem::PrimaryWithoutDomu(name, _) => {
                 msg!("DRBD {} is Primary here without a domU", name)
             }

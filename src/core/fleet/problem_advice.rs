@@ -50,7 +50,7 @@ impl Problem {
 impl DomuProblem {
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
-        if self.must_wait {
+        if self.must_wait || self.is_deferred {
             return Vec::new();
         }
         // Through a disk that is attached between two disconnected replicas, DRBD could pass the
@@ -353,6 +353,13 @@ impl DomuProblem {
         match fix {
             PrimaryFix::Recover => self.how_to_recover.clone(),
             PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
+            PrimaryFix::AwaitNamelessDomain => vec![
+                Advice::Do(msg!(
+                    "End its qemu if that is left. If the domain stays, reboot {}.",
+                    self.host
+                )),
+                Advice::If(msg!("nothing uses it"), demote),
+            ],
             PrimaryFix::Inspect(peer) => {
                 let mut advice = self.pause_if_twice(peer);
                 if let Some(host) = &peer.host {

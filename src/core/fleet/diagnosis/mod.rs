@@ -231,6 +231,7 @@ impl<'a> Domu<'a> {
                 None => on.how_to_start(&self.name),
             },
             must_wait: self.must_advice_wait(on, &problem),
+            is_deferred: false,
             problem,
         }
     }

@@ -92,6 +92,8 @@ impl<'a> Domu<'a> {
         }
         let fix = if self.is_in_migration() {
             PrimaryFix::Recover
+        } else if on.snapshot.is_some_and(|it| it.nameless_domain_count > 0) {
+            PrimaryFix::AwaitNamelessDomain
         } else {
             PrimaryFix::DemoteHere
         };

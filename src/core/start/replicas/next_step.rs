@@ -18,7 +18,7 @@ pub(super) fn add_to(
     configured: &ResourceConfig,
 ) -> Note {
     let (domu, advice) = (facts.domu, &mut objection.advice);
-    if facts.cause != StartCause::Operator {
+    if facts.cause != StartCause::Operator || replica.has_late_disk {
         return objection;
     }
     if !replica.may_be_newest() {
