@@ -14,7 +14,7 @@ States:
   stopped        on no host
   off            stopped on purpose, by xen-migrate stop
   not found      only an entry in the table has this name
-  unreachable    its host does not answer (--fleet)
+  unreachable    its host does not answer
   cut off        its host does not answer here, but another host (--fleet)
   unknown        not running here, and the peer cannot be seen
   RUNNING TWICE  on two hosts

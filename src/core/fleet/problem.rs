@@ -183,7 +183,7 @@ pub enum Problem {
     SharedNotPromoted(ResourceName, HostName),
     /// The domU is not running here, and cannot start: a volume is not active, a file system is not
     /// mounted, or its host has foreseen another refusal.
-    DiskMissing(Note),
+    CannotStart(Note),
     NotConnected {
         peer: PeerName,
         effect: LinkEffect,
@@ -321,7 +321,7 @@ impl Problem {
             Problem::Stopped
                 | Problem::NotFound
                 | Problem::NotRunningHere
-                | Problem::DiskMissing(_)
+                | Problem::CannotStart(_)
                 | Problem::StoppedAway(..)
                 | Problem::StoppedOrRebootingAway(..)
                 | Problem::VisitorGone(_)
@@ -578,7 +578,7 @@ impl DomuProblem {
             Problem::SharedNotPromoted(name, host) => {
                 msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
             }
-            Problem::DiskMissing(note) => note.what.clone(),
+            Problem::CannotStart(note) => note.what.clone(),
             Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
             Problem::LocalDiskFailed { resource, peer, .. } => msg!(
                 "local disk of {} failed, running on the disk of {}",

@@ -187,7 +187,7 @@ impl DomuProblem {
             Problem::SecondWriter(..) => vec![Advice::Do(msg!(
                 "Destroy the one that is wrong, and check the file systems of the other."
             ))],
-            Problem::DiskMissing(note) => note.advice.clone(),
+            Problem::CannotStart(note) => note.advice.clone(),
 
             // Its disks: their connections.
             Problem::StandAlone | Problem::StandAloneAfterMigration => recover,

@@ -185,7 +185,7 @@ impl<'a> Domu<'a> {
                 let what = msg!("stopped, and cannot start: {}", why.what);
                 let sound = self.failover_to_sound_replica(&each.host);
                 let advice = sound.map_or(why.advice, |it| vec![it]);
-                each.problem = Problem::DiskMissing(Note::new(what, advice));
+                each.problem = Problem::CannotStart(Note::new(what, advice));
             }
         }
     }
@@ -227,5 +227,5 @@ fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
         missing.vdev,
         missing.target
     );
-    Some(Problem::DiskMissing(Note::new(what, advice)))
+    Some(Problem::CannotStart(Note::new(what, advice)))
 }
