@@ -120,11 +120,11 @@ pub(super) fn restore_if_blank(
         }
         notes.extend(unrestored(&restoration));
     }
-    notes.extend(
-        fleet
-            .lost_replicas_note(&fleet.here, &[])
-            .map(|it| it.to_message()),
-    );
+    if let Some(mut note) = fleet.lost_replicas_note(&fleet.here, &[]) {
+        let rebuild = OwnCommand::RebuildDisk("ALL", &fleet.here.host);
+        note.advice = vec![Advice::Then(rebuild.to_string())];
+        notes.push(note.to_message());
+    }
     Ok(notes)
 }
 

@@ -2,7 +2,8 @@
 //! do is JSON on standard input, and so is the report on standard output.
 
 use crate::cli::xen_migrate;
-use crate::core::words::message::Message;
+use crate::core::words::advice::Note;
+use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, unique};
 use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
@@ -61,7 +62,7 @@ pub(crate) fn first_step<'a>(
             && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
         {
             let advice = changed_host_key_advice(system, host, stderr);
-            return Err(msg!("its ssh host key has changed\n  {}", advice));
+            return Err(Note::new(msg!("its ssh host key has changed"), [advice]).to_message());
         }
         if !output.as_ref().is_ok_and(|it| it.code() == Some(NOT_FOUND)) {
             return Ok(FirstContact {

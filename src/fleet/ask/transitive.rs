@@ -95,6 +95,15 @@ fn ask_unless_known(
             None => to_ask.push(host.clone()),
         }
     }
+    // Which `setup` helps depends on the rights of the keys here.
+    for HostAnswer { host, answer } in &mut answers {
+        if let Err(no_answer) = answer
+            && no_answer.kind == NoAnswerKind::KeyDenied
+        {
+            let advice = SshFailure::NotAuthorised.advice(system, &here.host, host, "");
+            no_answer.advice = Some(advice);
+        }
+    }
     answers.extend(ask_together(system, peers, here, &to_ask, request));
     answers
 }
