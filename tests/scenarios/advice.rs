@@ -61,7 +61,9 @@ pub fn follow(advised: &Advised) -> Result<(), String> {
             line.starts_with("If ") || line.starts_with("See") || line.starts_with("Fix") && !same
         });
         // Only connecting tells whether it is a split brain, and the advice goes on from there.
-        let leads_on = leads_on || last.err.contains("If it is StandAlone again");
+        let leads_on = leads_on
+            || last.err.contains("If it is StandAlone again")
+            || last.err.contains("has the data to keep");
         last = run(&advised.ran.host, &advised.words);
         if problems(&last).contains(&problem) && (!leads_on || followed.contains(&problem)) {
             return story("this did not help");

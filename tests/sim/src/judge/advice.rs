@@ -265,7 +265,12 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
     let is_wanted = |it: &Advice| hosts.lab.with(|fleet| it.answer(fleet)) <= Answer::Gladly;
     let next = printed_by(ran).into_iter().find(is_wanted);
     let is_ours = ran.command.starts_with("xen-");
-    if !is_ours || !(is_refused(ran) || ran.code == UNDECIDED) {
+    // `recover` has always exited with 1 when it shows the sides of a split brain.
+    let asks_for_a_side = ran.code == 1
+        && ran.command.starts_with("xen-migrate recover")
+        && !ran.command.contains("--keep")
+        && format!("{}{}", ran.out, ran.err).contains("has the data to keep");
+    if !is_ours || !(is_refused(ran) || ran.code == UNDECIDED || asks_for_a_side) {
         // What is partly done is no success, until its own advice has done the rest.
         let is_finished = ran.code == PARTLY_DONE
             && next.is_some_and(|next| follow(hosts, &next).is_none())
