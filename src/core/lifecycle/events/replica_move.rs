@@ -182,8 +182,10 @@ impl<'a> DomuHost<'a> {
                 && known.is_none_or(|it| it.is_removed)
             {
                 // Without a version here, the first list that a key brings renews the config.
+                // Only a key lets a new machine get its entries back, so it is not told of them yet.
                 let record = ListedDomu {
                     config: None,
+                    home: listed.home.clone().filter(|it| !it.same_host(self.name)),
                     ..listed.clone()
                 };
                 writes.push(MoveWrite::Listed(host.name.clone(), Box::new(record)));
