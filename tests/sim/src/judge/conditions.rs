@@ -131,7 +131,6 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("you do not keep it as a backup", gladly),
     ("NAME should run on HOST", gladly_if_healthy),
     ("HOST is to be its standby", gladly_if_whole),
-    ("HOST is to be its home", gladly_if_whole),
     ("HOST is to leave the cluster", gladly_if_whole),
     ("it is retired", gladly_if_whole),
     (

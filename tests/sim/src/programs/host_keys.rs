@@ -5,12 +5,15 @@ use crate::programs::{Ctx, Printed};
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
+const NEW_KEY: &str = "ssh-ed25519 AAAANEW";
+
 fn old_line(host: &str) -> String {
     format!("{host} ssh-ed25519 AAAAOLD\n")
 }
 
 /// Leaves the other hosts with a key that `host` no longer has.
 pub(crate) fn renew(lab: &Lab, host: &str) {
+    lab.put(host, "/etc/ssh/ssh_host_ed25519_key.pub", NEW_KEY);
     let hosts = lab.with(|fleet| Vec::from_iter(fleet.hosts.keys().cloned()));
     for other in hosts.iter().filter(|other| *other != host) {
         let before = lab.file(other, KNOWN_HOSTS).unwrap_or_default();
@@ -18,13 +21,28 @@ pub(crate) fn renew(lab: &Lab, host: &str) {
     }
 }
 
-/// `ssh-keygen -R`.
+/// `ssh-keygen -R`, with the acceptance of the new key at the next login.
 pub(crate) fn forget(ctx: &Ctx<'_>, host: &str) -> Printed {
     if let Some(before) = ctx.lab.file(ctx.host, KNOWN_HOSTS) {
-        let after = before.replace(&old_line(host), "");
+        let after = before.replace(&old_line(host), &format!("{host} {NEW_KEY}\n"));
         ctx.lab.put(ctx.host, KNOWN_HOSTS, &after);
     }
     Printed::ok("")
+}
+
+/// `ssh-keygen -F`.
+pub(crate) fn find(ctx: &Ctx<'_>, host: &str, path: &str) -> Printed {
+    let known = ctx.lab.file(ctx.host, path).unwrap_or_default();
+    let lines = known.split_inclusive('\n');
+    Printed::ok(String::from_iter(
+        lines.filter(|it| it.split(' ').next() == Some(host)),
+    ))
+}
+
+/// What `ssh -G` says of the known hosts, if there are any.
+pub(crate) fn setting(ctx: &Ctx<'_>) -> Option<Printed> {
+    ctx.lab.file(ctx.host, KNOWN_HOSTS)?;
+    Some(Printed::ok(format!("userknownhostsfile {KNOWN_HOSTS}\n")))
 }
 
 /// Fails like OpenSSH if the client knows an old key of `host`, which it has reached as `name`.

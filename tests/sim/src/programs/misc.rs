@@ -48,6 +48,7 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
         ("ssh-keygen", ["-R", host] | ["-f", _, "-R", host]) => super::host_keys::forget(ctx, host),
+        ("ssh-keygen", ["-F", host, "-f", path]) => super::host_keys::find(ctx, host, path),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
         ("env", [file, "crm_attribute", "-n", option, "-v", value]) => {

@@ -40,6 +40,11 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     if args == ["-Q", "cipher"] {
         return Printed::ok(ciphers(ctx).join("\n") + "\n");
     }
+    if args.first() == Some(&"-G")
+        && let Some(printed) = super::host_keys::setting(ctx)
+    {
+        return printed;
+    }
     if let [.., "-b", _, "-p", port, "--", address, _] = args
         && ctx.lab.with(|f| is_drbd_cut(f, ctx.host, address))
     {
