@@ -47,7 +47,7 @@ impl StartInquiry {
         }
         let has_waited = has_waited_for_drbd(system, host_state, wanted, boot_state);
         if matches!(decision, Decision::Wait(_))
-            && (has_waited || self.may_answers_end_wait(host_state, wanted))
+            && (has_waited || self.may_answers_end_wait(system, host_state, wanted))
         {
             let mut answers = self.ask(system, host_state, wanted.planned);
             if wanted.cause.is_automatic() && !has_waited {
@@ -113,7 +113,17 @@ impl StartInquiry {
     }
 
     /// Whether another host may know more, when what this host sees is not enough for a start.
-    fn may_answers_end_wait(&self, host_state: &HostState, wanted: WantedStart<'_>) -> bool {
+    fn may_answers_end_wait(
+        &self,
+        system: &dyn System,
+        host_state: &HostState,
+        wanted: WantedStart<'_>,
+    ) -> bool {
+        // The holder of an old copy may be back, although it counts as dead here.
+        let mut resources = own_resources_of(&wanted.planned.disks).into_iter();
+        if resources.any(|name| old_copies::may_have_been_needed(system, name)) {
+            return true;
+        }
         // Only the other hosts can say that they do not run a shared-only domU.
         if is_shared_only(&wanted.planned.disks) {
             return true;
