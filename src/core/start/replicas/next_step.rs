@@ -39,6 +39,7 @@ pub(super) fn add_to(
             advice.clear();
         }
         if let Some(host) = DrbdLink::of(peer, Some(configured)).host() {
+            advice.push(Advice::attach_disk(&replica.resource).on(host));
             advice.push(Advice::replace_disk(&replica.resource).on(host));
         }
     }
