@@ -54,20 +54,6 @@ impl Advice {
         }
     }
 
-    /// Whether the text above a failover says that it will not start this guest.
-    fn says_that_it_stays_down(&self, guest: &str) -> bool {
-        let text = Vec::from_iter(self.problem.split_whitespace()).join(" ");
-        let lists_it = |head: &str| {
-            let (_, rest) = text.split_once(head).unwrap_or_default();
-            let last = rest.split(' ').position(|word| !word.ends_with(','));
-            let mut list = rest.split(' ').take(last.map_or(0, |it| it + 1));
-            list.any(|word| word.trim_end_matches(',') == guest)
-        };
-        text.contains(&format!(" {guest} would not be started"))
-            || lists_it("config and usable disks of: ")
-            || lists_it("their config and disks: ")
-    }
-
     fn lacks_answer(&self) -> String {
         format!("tests/sim/src/judge/conditions.rs lacks `{}`", self.head())
     }
@@ -249,12 +235,6 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
     {
         return Ok(());
     }
-    if ran.code == PARTLY_DONE && setback.change.is_some() {
-        let missing = hosts.lab.with(|fleet| truth::missing_guests(fleet));
-        if !missing.is_empty() && missing.iter().all(|it| advice.says_that_it_stays_down(it)) {
-            return Ok(());
-        }
-    }
     let is_repeated = story[1..].iter().any(|it| is_same_result(it, ran));
     story.push(ran.clone());
     let breach = |hosts: &Recording, story: &[Ran], rule, why: &str| {
@@ -265,12 +245,7 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
     let is_wanted = |it: &Advice| hosts.lab.with(|fleet| it.answer(fleet)) <= Answer::Gladly;
     let next = printed_by(ran).into_iter().find(is_wanted);
     let is_ours = ran.command.starts_with("xen-");
-    // `recover` has always exited with 1 when it shows the sides of a split brain.
-    let asks_for_a_side = ran.code == 1
-        && ran.command.starts_with("xen-migrate recover")
-        && !ran.command.contains("--keep")
-        && format!("{}{}", ran.out, ran.err).contains("has the data to keep");
-    if !is_ours || !(is_refused(ran) || ran.code == UNDECIDED || asks_for_a_side) {
+    if !is_ours || !(is_refused(ran) || ran.code == UNDECIDED) {
         // What is partly done is no success, until its own advice has done the rest.
         let is_finished = ran.code == PARTLY_DONE
             && next.is_some_and(|next| follow(hosts, &next).is_none())

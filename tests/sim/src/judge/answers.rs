@@ -229,11 +229,6 @@ pub(super) fn is_not_home(asked: &Question<'_>) -> Answer {
     }
 }
 
-pub(super) fn is_standalone(asked: &Question<'_>) -> Answer {
-    let mut replicas = asked.replicas_on(asked.host()).into_iter();
-    replicas.any(has_standalone_link).into()
-}
-
 /// It is asked after the advice above it has been followed.
 pub(super) fn is_any_host_standalone(asked: &Question<'_>) -> Answer {
     let resources = asked.all_resources().into_iter();
@@ -249,11 +244,6 @@ pub(super) fn has_no_split_brain(asked: &Question<'_>) -> Answer {
 pub(super) fn loses_split_brain(asked: &Question<'_>) -> Answer {
     let is_split = |keeper| asked.are_split(asked.host(), keeper);
     asked.keeper().is_some_and(is_split).into()
-}
-
-/// It is asked after another host has discarded its changes.
-pub(super) fn loses_split_brain_next(asked: &Question<'_>) -> Answer {
-    loses_split_brain(asked).max(Answer::Later)
 }
 
 pub(super) fn is_keeper(asked: &Question<'_>) -> Answer {

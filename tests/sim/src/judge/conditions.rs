@@ -77,15 +77,10 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("its home is here", is_home),
     ("its home is another host", is_not_home),
     // Which data is where.
-    ("HOST is StandAlone", is_standalone),
     ("it is StandAlone again", is_any_host_standalone),
     ("that does not help", is_any_host_standalone),
     ("it was only disconnected by hand", has_no_split_brain),
     ("the changes of HOST can be discarded", loses_split_brain),
-    (
-        "HOST has the discarded changes, too",
-        loses_split_brain_next,
-    ),
     ("HOST has no changes that you need", is_not_keeper),
     ("this host has no changes that you need", is_not_keeper),
     ("HOST has the data to keep", is_keeper),
@@ -175,6 +170,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST hangs", only_a_person),
     ("HOST still hangs after that", only_a_person),
     ("it hangs", only_a_person),
+    ("DRBD has logged unrelated data", only_a_person),
     ("HOST is off and cannot be fenced", only_a_person),
     ("that host is off and cannot be fenced", only_a_person),
     ("you have made sure that it is off", only_a_person),
