@@ -2,7 +2,9 @@
 
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::names::{DomuName, HostName, has_host, unique};
+use crate::core::words::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname, inspect};
 use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, status_file};
@@ -22,7 +24,7 @@ pub(super) fn named_host(context: Context<'_>, args: &FailoverArgs) -> Option<Ho
     // The files come first, because they need no program.
     let is_listed_domu = is_domu_in_files(system, &us, name);
     let is_host = has_host(&hosts_in_files(system, &us), &host)
-        || (!is_listed_domu && is_drbd_peer(system, &us, &host));
+        || (!is_listed_domu && has_host(&drbd_peers(system, &us), &host));
     if !is_host {
         return None;
     }
@@ -41,6 +43,34 @@ pub(super) fn named_host(context: Context<'_>, args: &FailoverArgs) -> Option<Ho
         return None;
     }
     Some(host)
+}
+
+/// Refuses a name that no domU has as far as this host knows, and that is nearly that of a host.
+pub(super) fn refuse_mistyped_host(context: Context<'_>, args: &FailoverArgs) -> CommandResult<()> {
+    let system = context.system;
+    let (DomuArgument::Domu(name), Ok(us)) = (&args.which, hostname::host(system)) else {
+        return Ok(());
+    };
+    if args.host.is_some() || args.only_up_to_date || is_domu_in_files(system, &us, name) {
+        return Ok(());
+    }
+    let hosts = unique(
+        hosts_in_files(system, &us)
+            .into_iter()
+            .chain(drbd_peers(system, &us)),
+    );
+    let Some(similar) = most_similar(name.as_str(), &hosts) else {
+        return Ok(());
+    };
+    let may_be_domu = remembered_fleet::read(system)
+        .host_with(name.as_str())
+        .is_some()
+        || inspect::host_state(system, context.toolstack)?.knows_domu(system, name);
+    if may_be_domu {
+        return Ok(());
+    }
+    let text = msg!("host '{}' not found. Did you mean {}?", name, similar);
+    Err(Failure::new(Exit::Usage, text))
 }
 
 fn is_domu_in_files(system: &dyn System, us: &HostName, name: &DomuName) -> bool {
@@ -64,8 +94,7 @@ fn hosts_in_files(system: &dyn System, us: &HostName) -> Vec<HostName> {
     hosts
 }
 
-fn is_drbd_peer(system: &dyn System, us: &HostName, host: &HostName) -> bool {
+fn drbd_peers(system: &dyn System, us: &HostName) -> Vec<HostName> {
     let drbd = inspect::drbd_state(system, us);
-    let peers: Vec<HostName> = drbd.peer_names().flat_map(|name| name.parse()).collect();
-    has_host(&peers, host)
+    drbd.peer_names().flat_map(|name| name.parse()).collect()
 }

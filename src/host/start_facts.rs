@@ -26,7 +26,7 @@ use crate::host::outlived_disks;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::{domu_lock, maintenance};
+use crate::host::store::{disk_jobs, domu_lock, maintenance};
 use crate::msg;
 use crate::system::{LockHolder, System};
 
@@ -176,6 +176,11 @@ impl<'a> WantedStart<'a> {
             disk_doubts::save_old_data_notes(system, domu, &doubts);
         }
 
+        let mut jobs = Vec::new();
+        if drbd.replicas.iter().any(|it| it.is_standalone()) {
+            jobs = disk_jobs::read_all(system);
+        }
+
         ask_gate(&StartFacts {
             cause: self.cause,
             domu,
@@ -197,6 +202,7 @@ impl<'a> WantedStart<'a> {
             ),
             doubts: &doubts,
             local_disk_users: &local_disk_users,
+            disk_jobs: &jobs,
             lock_holder: busy,
             read_errors: &host_state.drbd.read_errors,
             answers,

@@ -32,6 +32,7 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             dead_peers: &[],
             doubts: &[],
             outlived_peer_disks: &[],
+            disk_jobs: &[],
             local_disk_users: &[],
             lock_holder: None,
             read_errors: &[],

@@ -6,7 +6,7 @@ use super::{HostProblem, Inventory, ProblemKind};
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,24 @@ struct UnfinishedMove {
     from: Site,
 }
 
+/// Of all jobs, only a move disconnects a good replica on purpose.
+pub(crate) fn unfinished_move<'a>(
+    jobs: &'a [UnfinishedDisk],
+    name: &ResourceName,
+) -> Option<&'a UnfinishedDisk> {
+    jobs.iter()
+        .find(|job| job.resource == *name && job.leaving_site().is_some())
+}
+
 impl UnfinishedDisk {
+    /// For a StandAlone disk that has to be left to this job.
+    pub(crate) fn note(&self) -> Note {
+        let name = &self.resource;
+        let why = msg!("the work on these disks is not finished: {}", name);
+        let go_on = Advice::If(msg!("it was interrupted"), self.command.clone());
+        Note::new(msg!("DRBD {} is StandAlone; {}", name, why), [go_on])
+    }
+
     pub(crate) fn leaving_site(&self) -> Option<&Site> {
         self.work.relocation.as_ref().map(|it| &it.from)
     }

@@ -20,6 +20,7 @@ mod problem;
 pub mod xendomains;
 
 pub use disk_jobs::UnfinishedDisk;
+pub(crate) use disk_jobs::unfinished_move;
 pub(crate) use links::hosts_that_may_have_domus;
 pub(crate) use moved_disks::describe_split_disks;
 pub use problem::{HostProblem, ProblemKind};

@@ -149,6 +149,7 @@ fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
         dead_peers: facts.dead_peers,
         doubts: facts.doubts,
         outlived_peer_disks: &[],
+        disk_jobs: &[],
         local_disk_users: &[],
         lock_holder: facts.lock_holder.clone(),
         read_errors: facts.read_errors,

@@ -1,6 +1,7 @@
 //! `failover HOST` for a host that is up, but whose disks have failed: its domUs that are down start
 //! on their good replicas. No host is called dead.
 
+use super::output::report_left_for_old_data;
 use super::parts::PartRunner;
 use crate::core::fleet::Fleet;
 use crate::core::host_facts::contact::Ability;
@@ -12,6 +13,7 @@ use crate::core::words::names::{DomuName, join};
 use crate::failover::job::{Job, Voucher};
 use crate::failover::report::commands::failover_command;
 use crate::failover::report::{print_summary, report_not_tried};
+use crate::failover::whole_host::start;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::msg;
@@ -49,6 +51,23 @@ pub(super) fn run(
         );
         let why = Note::new(text, [OwnCommand::StatusOfFleet.as_see()]);
         report_not_tried(context, To::Err, [domu], why, result);
+    }
+    let mut maybe_old = Vec::new();
+    for (domu, there) in &plan.starts {
+        if !fleet.domu(domu).has_written_past(host, there) {
+            maybe_old.push(domu.clone());
+        }
+    }
+    let names = join(&maybe_old, ", ");
+    if !maybe_old.is_empty() && start::accepts_old_data(context, job) {
+        context.err(msg!(
+            "WARNING: the data may be older than on {}: {}",
+            host,
+            names
+        ));
+    } else if !maybe_old.is_empty() {
+        report_left_for_old_data(context, job, &maybe_old, result);
+        plan.starts.retain(|(domu, _)| !maybe_old.contains(domu));
     }
     if plan.starts.is_empty() {
         return Ok(());

@@ -156,21 +156,7 @@ pub(super) fn report_not_started(
         }
     }
     if !left_out.is_empty() {
-        let text = msg!(
-            "Not started, because their data may be old: {}",
-            join(&left_out, ", ")
-        );
-        let advice = Advice::If(
-            msg!("the last writes may be lost"),
-            format!("{again} --accept-old-data"),
-        );
-        report_not_tried(
-            context,
-            To::Err,
-            &left_out,
-            Note::new(text, [advice]),
-            result,
-        );
+        report_left_for_old_data(context, job, &left_out, result);
     }
     report::report_remaining_orphans(
         context,
@@ -232,4 +218,19 @@ pub(super) fn report_stall_on_older_host(
     );
     let resume = Advice::Fix(format!("drbdadm resume-io {}", join(stalled, " ")));
     report_problem(context, Note::new(text, [resume.on(&there.host)]), result);
+}
+
+pub(super) fn report_left_for_old_data(
+    context: Context<'_>,
+    job: &Job,
+    domus: &[DomuName],
+    result: &mut FailoverResult,
+) {
+    let text = msg!(
+        "Not started, because their data may be old: {}",
+        join(domus, ", ")
+    );
+    let command = format!("{} --accept-old-data", failover_all_command(job));
+    let advice = Advice::If(msg!("the last writes may be lost"), command);
+    report_not_tried(context, To::Err, domus, Note::new(text, [advice]), result);
 }

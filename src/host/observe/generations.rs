@@ -5,7 +5,7 @@
 //! * When a host is declared dead, the generation of its data is noted as [`AbandonedData`]. A
 //!   replica that has this generation again lacks all that was written since.
 
-use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::names::unique;
@@ -23,10 +23,13 @@ impl DrbdState {
         replicas: impl IntoIterator<Item = &'a mut Replica>,
     ) {
         let mut wanted: Vec<&mut Replica> = replicas.into_iter().collect();
-        // That of a StandAlone disk tells a split brain from unrelated data.
+        // It tells a split brain from unrelated data, and from the marks that a crash has left.
+        let is_marked_for =
+            |peer: &Peer| peer.connection != Connection::Connected && peer.out_of_sync_kib() > 0;
         let may_be_split = |replica: &Replica| {
-            replica.is_standalone()
-                && self.major_version != Some(DrbdVersion::V83)
+            let is_idle_and_marked =
+                replica.role == Role::Secondary && replica.peers.iter().any(is_marked_for);
+            (replica.is_standalone() || is_idle_and_marked)
                 && !replica.volumes.iter().any(|volume| volume.disk.is_lost())
         };
         wanted.retain(|replica| self.needs_data_generation(replica) || may_be_split(replica));

@@ -3,11 +3,12 @@
 //! The hosts are inspected with the migration key, but changed only through root's own login, with
 //! plain `drbdadm`. So a migration key can discard no changes, and the peers may have any release.
 
-use super::{choice, report};
+use super::choice;
 use crate::cli::common::Verbosity;
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::KeepArgs;
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::inventory::unfinished_move;
 use crate::core::migration::split_brain::keep::{self, DrbdStep, KeepPlan};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::{Advice, Note, keep_command};
@@ -107,7 +108,7 @@ impl SplitRepair<'_> {
         let (mut chosen, mut plans, mut exits) = (Vec::new(), Vec::new(), Vec::new());
         for domu in domus {
             match self.plan(domu, &self.inspect(domu)?) {
-                Ok(plan) if plan.discards.is_empty() && !domu.has_standalone_disk() => {}
+                Ok(plan) if plan.steps.is_empty() && plan.last_steps.is_empty() => {}
                 Ok(plan) => {
                     chosen.push(domu);
                     plans.push(plan);
@@ -127,11 +128,17 @@ impl SplitRepair<'_> {
             return Ok(combined_exit(&exits));
         }
 
-        choice::print_sides(context, &chosen);
+        let mut steps: Vec<&DrbdStep> = plans.iter().flat_map(|plan| &plan.steps).collect();
+        let condition = if steps.is_empty() {
+            steps.extend(plans.iter().flat_map(|plan| &plan.last_steps));
+            msg!("the resync is over")
+        } else {
+            choice::print_sides(context, &chosen);
+            msg!("{} has the data to keep", self.keeper)
+        };
         for warning in unique(plans.iter().flat_map(|plan| &plan.warnings)) {
             context.err(warning.clone());
         }
-        let steps: Vec<&DrbdStep> = plans.iter().flat_map(|plan| &plan.steps).collect();
         if args.dry_run {
             for (host, commands) in by_hand(&steps) {
                 context.out(msg!("On {}: {}", host, Message::command(commands)));
@@ -141,7 +148,7 @@ impl SplitRepair<'_> {
         }
         for step in &steps {
             self.log_in(&step.host)
-                .map_err(|why| self.refusal_without_login(why, &steps))?;
+                .map_err(|why| self.refusal_without_login(why, &condition, &steps))?;
         }
         let losers = unique(
             plans
@@ -219,18 +226,11 @@ impl SplitRepair<'_> {
         };
         let plan = keep::plan(keeper, ends)?;
         // A move disconnects the only current copy on purpose.
-        for job in self
-            .fleet
-            .inventories()
-            .iter()
-            .flat_map(|it| &it.unfinished_disks)
-        {
-            if plan
-                .discards
-                .iter()
-                .any(|it| it.resource == job.resource && it.written_kib != Some(0))
-            {
-                return Err(report::unfinished_job_note(job));
+        for discard in plan.discards.iter().filter(|it| it.written_kib != Some(0)) {
+            for inventory in self.fleet.inventories() {
+                if let Some(job) = unfinished_move(&inventory.unfinished_disks, &discard.resource) {
+                    return Err(job.note());
+                }
             }
         }
         Ok(plan)
@@ -269,14 +269,16 @@ impl SplitRepair<'_> {
                 .iter()
                 .map(|it| DrbdStep::disconnect(&it.loser, &it.resource));
             self.perform(domu, &Vec::from_iter(steps))?;
-            let rebuild = msg!(
-                "Disks with unrelated data cannot be joined: give {} new metadata.",
-                left[0].loser
+            let mut advice = vec![Advice::See("dmesg | grep drbd".to_string())];
+            advice.extend(
+                left.iter()
+                    .filter_map(|it| it.advice_if_refused(keeper, &ends)),
             );
-            return Err(failed(msg!("DRBD {} has not connected.", left[0].resource))
-                .with_advice(Advice::See("dmesg | grep drbd".to_string()))
-                .with_advice(Advice::Do(rebuild))
-                .with_advice(self.again(domu)));
+            advice.push(self.again(domu));
+            let us = &self.fleet.here.host;
+            let advice = Vec::from_iter(advice.into_iter().map(|it| it.as_seen_from(us)));
+            let what = msg!("DRBD {} has not connected.", left[0].resource);
+            return Err(Failure::of_note(Exit::Failed, Note::new(what, advice)));
         }
         let is_idle = |ends: &[DomuSnapshot]| {
             !ends
@@ -376,11 +378,16 @@ impl SplitRepair<'_> {
         Ok(())
     }
 
-    fn refusal_without_login(&self, why: Message, steps: &[&DrbdStep]) -> Failure {
+    fn refusal_without_login(
+        &self,
+        why: Message,
+        condition: &Message,
+        steps: &[&DrbdStep],
+    ) -> Failure {
         let mut advice = Vec::new();
         for (host, commands) in by_hand(steps) {
             let step = if advice.is_empty() {
-                Advice::If(msg!("{} has the data to keep", self.keeper), commands)
+                Advice::If(condition.clone(), commands)
             } else {
                 Advice::Then(commands)
             };

@@ -4,7 +4,7 @@
 //! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
 
 use crate::core::fleet::{Domu, Problem};
-use crate::core::inventory::UnfinishedDisk;
+use crate::core::inventory::{UnfinishedDisk, unfinished_move};
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
@@ -188,7 +188,7 @@ pub(super) fn report_not_running_on_peer(
 }
 
 /// Prints the replicas that are StandAlone, and the commands for them, which may discard changes.
-/// A replica that an unfinished `disk` command has disconnected is left to that command.
+/// A replica that an unfinished move has disconnected is left to that move.
 pub(super) fn report_disconnected(
     context: Context<'_>,
     us: &HostName,
@@ -196,13 +196,9 @@ pub(super) fn report_disconnected(
 ) -> Exit {
     for split in disconnected {
         let jobs = disk_jobs::read_all::<UnfinishedDisk>(context.system);
-        if let Some(job) = jobs.iter().find(|job| job.resource == split.resource) {
-            let Note { what, advice } = unfinished_job_note(job);
-            print_problem(
-                context,
-                &msg!("DRBD {} is StandAlone; {}", split.resource, what),
-                &advice,
-            );
+        if let Some(job) = unfinished_move(&jobs, &split.resource) {
+            let Note { what, advice } = job.note();
+            print_problem(context, &what, &advice);
             continue;
         }
         context.err(msg!("{}.", split.what));
@@ -215,15 +211,6 @@ pub(super) fn report_disconnected(
     } else {
         Exit::Failed
     }
-}
-
-/// For a disk that has to be left to this job.
-pub(super) fn unfinished_job_note(job: &UnfinishedDisk) -> Note {
-    let what = msg!("the work on these disks is not finished: {}", job.resource);
-    Note::new(
-        what,
-        [Advice::If(msg!("it was interrupted"), job.command.clone())],
-    )
 }
 
 /// Prints a problem on standard error, and its advice below it.

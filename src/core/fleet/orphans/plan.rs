@@ -106,6 +106,16 @@ impl<'a> Domu<'a> {
             && !self.is_kept_off()
     }
 
+    /// Whether `host` has got writes that the failed disks of `failed` lack. If not, the domU may
+    /// have gone on there without `host`, and DRBD cannot compare the two.
+    pub(crate) fn has_written_past(&self, failed: &HostName, host: &HostName) -> bool {
+        let disks = self.on(host).into_iter().flat_map(|on| &on.disks);
+        let mut links = disks.flat_map(|disk| &disk.links);
+        links.any(|link| {
+            link.may_lead_to(failed) && link.peer.is_some_and(|peer| peer.out_of_sync_kib() > 0)
+        })
+    }
+
     /// Whether a failover starts the domU only with the consent to old data.
     pub(crate) fn needs_consent(&self, dead: &[HostName]) -> bool {
         let can_start = |accepts| !self.hosts_that_would_start(dead, accepts).is_empty();

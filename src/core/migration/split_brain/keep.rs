@@ -4,7 +4,7 @@
 //! The plan follows from what DRBD shows now, so an interrupted one is simply made again.
 
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
-use super::{are_unrelated, is_connected};
+use super::{are_unrelated, is_connected, is_either_standalone};
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -38,6 +38,8 @@ pub(crate) struct DrbdStep {
 pub(crate) struct KeepPlan {
     pub discards: Vec<Discard>,
     pub steps: Vec<DrbdStep>,
+    /// If nothing is left to discard: the connects that have to wait for the end of the resync.
+    pub last_steps: Vec<DrbdStep>,
     pub warnings: Vec<Message>,
 }
 
@@ -98,6 +100,20 @@ impl Discard {
         let resource = loser.and_then(|end| end.replica(&self.resource));
         resource.is_some_and(|resource| is_connected(resource, keeper))
     }
+
+    /// For a discard that DRBD has turned down. An end that merely cannot reach the other does not
+    /// become StandAlone.
+    pub(crate) fn advice_if_refused(
+        &self,
+        keeper: &HostName,
+        ends: &[DomuSnapshot],
+    ) -> Option<Advice> {
+        let name = &self.resource;
+        let end_on = |host: &HostName| ends.iter().find(|end| end.host.same_host(host));
+        let is_refused = is_either_standalone(name, end_on(keeper)?, end_on(&self.loser)?);
+        let anew = format!("drbdadm down {name} && drbdadm create-md {name} && drbdadm up {name}");
+        is_refused.then(|| Advice::If(msg!("DRBD has logged unrelated data"), anew).on(&self.loser))
+    }
 }
 
 /// Every replica that is not connected to the keeper is a loser.
@@ -139,11 +155,30 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
             });
         }
     }
-    if !plan.discards.is_empty() {
+    if plan.discards.is_empty() {
+        plan.last_steps = last_steps(ends)?;
+    } else {
         check_only_keeper_has_domu(keeper, ends)?;
     }
     plan.steps.extend(connects);
     Ok(plan)
+}
+
+/// Refuses if all that is still StandAlone leads to hosts that have not answered.
+fn last_steps(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>, Note> {
+    let steps = remaining_connects(ends).map_err(see_status)?;
+    let replicas = ends.iter().flat_map(|end| &end.replicas);
+    let mut links = replicas.flat_map(|resource| resource.links());
+    match links.find(|link| link.is_standalone()) {
+        Some(link) if steps.is_empty() => {
+            Err(see_status(msg!("{} has not answered", link.display_name())))
+        }
+        _ => Ok(steps),
+    }
+}
+
+fn see_status(what: Message) -> Note {
+    Note::new(what, [OwnCommand::StatusOfFleet.as_see()])
 }
 
 /// The connects that are left when all losers have the keeper's data: among them, and with hosts
@@ -214,8 +249,7 @@ fn check_all_have_answered(
             .iter()
             .any(|dead| link.leads_to(&dead.host));
         if !has_answered && !is_dead {
-            let what = msg!("{} has not answered", link.display_name());
-            return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
+            return Err(see_status(msg!("{} has not answered", link.display_name())));
         }
     }
     Ok(())
@@ -251,7 +285,6 @@ fn check_replicas<'a>(
     loser: &'a DomuSnapshot,
 ) -> Result<(&'a ResourceSnapshot, &'a Peer, &'a Peer), Note> {
     let name = &kept.replica.resource;
-    let see_status = |what| Note::new(what, [OwnCommand::StatusOfFleet.as_see()]);
     let volumes = &kept.replica.volumes;
     if volumes.is_empty() || volumes.iter().any(|volume| volume.disk.is_unusable()) {
         return Err(see_status(msg!(

@@ -4,6 +4,7 @@ use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::host_facts::lock_holder::LockHolder;
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::outlived::OutlivedDisk;
@@ -61,6 +62,8 @@ pub struct StartFacts<'a> {
     pub local_disk_users: &'a [storage::DiskUser],
     /// What speaks against its disks, whatever DRBD says of them.
     pub doubts: &'a [DiskDoubt],
+    /// The unfinished jobs of `disk`. They only explain why a replica is StandAlone.
+    pub disk_jobs: &'a [UnfinishedDisk],
     /// What this host could not read, and why.
     pub read_errors: &'a [String],
     pub answers: &'a PeerAnswers,

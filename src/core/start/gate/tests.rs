@@ -119,6 +119,7 @@ fn decided(situation: &Situation) -> Decision {
         dead_peers: &[],
         doubts: &[],
         outlived_peer_disks: &[],
+        disk_jobs: &[],
         local_disk_users: &[],
         lock_holder: situation.busy.clone(),
         read_errors: &situation.read_errors,

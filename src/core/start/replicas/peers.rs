@@ -6,6 +6,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
+use crate::core::inventory::unfinished_move;
 use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
@@ -173,6 +174,14 @@ fn objection_to_standalone(
     link: &DrbdLink<'_>,
 ) -> Note {
     let (domu, name) = (facts.domu, &configured.resource);
+    if let Some(job) = unfinished_move(facts.disk_jobs, name) {
+        let mut note = job.note();
+        if absent::answer_of(facts, link).is_none() {
+            note.advice
+                .push(advice_to_fail_over(facts, configured, &link.display_name()));
+        }
+        return note;
+    }
     // The usual advice is `recover`, for a split brain. But if drbd.conf allows two Primaries,
     // there is another possible cause: a claim switches that option off for a while, and two ends
     // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the

@@ -22,6 +22,12 @@ impl Replica {
             && other.ancestors.contains(&self.current)
     }
 
+    /// Whether the two come from a common generation, other than that of new meta data.
+    pub(crate) fn is_related_to(&self, other: &Replica) -> bool {
+        let mut ours = self.ancestors.iter().chain([&self.current]);
+        ours.any(|it| *it != JUST_CREATED && (*it == other.current || other.ancestors.contains(it)))
+    }
+
     /// Whether a generation has begun here since the bitmap for this peer was empty.
     pub(crate) fn has_gone_on_without(&self, peer: &str) -> bool {
         let link = self.peers.get(peer);

@@ -163,6 +163,10 @@ impl Fleet {
             Comparison::Same => None,
             Comparison::FirstNewer => Some(&ends[1]),
             Comparison::SecondNewer => Some(&ends[0]),
+            // "Unrelated data, aborting!" comes before all that could choose a loser.
+            Comparison::SplitBrain if !ends[0].replica.is_related_to(&ends[1].replica) => {
+                return self.refuse_connection(resource, a, b, "unrelated data");
+            }
             Comparison::SplitBrain => match loser(&ends) {
                 None => return self.refuse_connection(resource, a, b, "split brain"),
                 loser => loser,

@@ -252,6 +252,7 @@ impl SystemState {
             answers: &PeerAnswers::default(),
             doubts: &[],
             outlived_peer_disks: &[],
+            disk_jobs: &[],
             local_disk_users: &[],
             lock_holder: dom0.is_busy(setup).then(|| {
                 xen_drbd::core::host_facts::lock_holder::LockHolder::running(

@@ -132,6 +132,7 @@ impl ForeseenStart<'_> {
             dead_peers: &[],
             doubts: &[],
             outlived_peer_disks: &[],
+            disk_jobs: &[],
             local_disk_users: &host.disk_users,
             lock_holder: None,
             read_errors: &host.read_errors,

@@ -110,6 +110,7 @@ impl Decisions {
             dead_peers: &[],
             doubts: &[],
             outlived_peer_disks: &[],
+            disk_jobs: &[],
             local_disk_users: &[],
             lock_holder: None,
             read_errors: &[],

@@ -64,6 +64,7 @@ impl Decisions {
                 dead_peers: dead_peer(view).as_slice(),
                 doubts: &[],
                 outlived_peer_disks: &[],
+                disk_jobs: &[],
                 local_disk_users: &[],
                 lock_holder: None,
                 read_errors: &[],

@@ -170,6 +170,7 @@ fn local_facts(here: &Inventory) -> LocalFacts {
             answers: &PeerAnswers::default(),
             doubts: &[],
             outlived_peer_disks: &[],
+            disk_jobs: &[],
             local_disk_users: &[],
             lock_holder: None,
             read_errors: &[],

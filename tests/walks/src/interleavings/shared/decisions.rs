@@ -65,6 +65,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         dead_peers: &[],
         doubts: &[],
         outlived_peer_disks: &[],
+        disk_jobs: &[],
         local_disk_users: &[],
         lock_holder: None,
         read_errors: &[],
