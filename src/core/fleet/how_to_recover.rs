@@ -52,6 +52,13 @@ impl Domu<'_> {
     /// What `status` advises if this problem of one host takes a `recover`.
     pub(super) fn how_to_recover(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Vec<Advice> {
         let (name, partner) = (&self.name, on.lost_partner());
+        // The domU runs here, and the cleanup fails without the other host.
+        if let Problem::Interrupted(host, _) = problem
+            && partner.is_none()
+            && self.answer_status(host) != AnswerStatus::Answered
+        {
+            return vec![on.how_to_end_migration(name)];
+        }
         let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
             return vec![Advice::recover(name)];
         };

@@ -1,7 +1,7 @@
 //! The one order of a domU's problems. `status` gives a command only for the first that has one,
 //! because those of the others may be refused until it is solved, or become needless.
 
-use super::problem::{DomuProblem, LinkFix, Problem};
+use super::problem::{DomuProblem, LinkFix, PrimaryFix, Problem};
 use super::{Domu, Verdict};
 use crate::core::words::advice::Advice;
 use crate::core::words::diagnostic::Severity;
@@ -34,6 +34,8 @@ impl Problem {
                 ..
             } => Urgency::Other,
             Problem::NotConnected { .. } => Urgency::Down,
+            // The `recover` of a pending cleanup demotes it too, and tells if it is held open.
+            Problem::DualPrimary(_, PrimaryFix::DemoteHere) => Urgency::DiskNotFree,
             Problem::LockHolderSuspended(..) => Urgency::UnfinishedMigration,
             Problem::MissedStop(_)
             | Problem::MissedStart { .. }
