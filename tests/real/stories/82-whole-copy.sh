@@ -39,6 +39,7 @@ everywhere 'lvchange --setautoactivation n vg0/web'
 loses_power a b
 boots_alone a b
 for host in a b; do listen_to $host; done
+for host in a b; do says_soon $host 'cat /run/xen-drbd-auto/diary.json' late_disks; done
 says_soon a 'xen-migrate status --fleet' 'drbdadm attach web'
 [[ $out != *create-md* ]] || fail "status offers new metadata for a late volume"
 everywhere 'lvchange -ay vg0/web && lvchange --setautoactivation y vg0/web'
