@@ -54,18 +54,26 @@ pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -
         if target.former_replica(&job.resource, host).is_some() {
             return Err(why);
         }
-        for source in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
-            if source
-                .replica(&job.resource)
-                .is_some_and(Replica::may_be_newest)
-            {
-                why.advice
-                    .push(Advice::accept_data_of(&job.resource, &source.host));
-            }
+        for source in best_sources(job, survey) {
+            why.advice
+                .push(Advice::accept_data_of(&job.resource, &source.host));
         }
         return Err(why);
     }
     survey.check_domus_are_at_rest(job)
+}
+
+/// The staying hosts whose data may be the newest, or else those whose data is whole but outdated.
+fn best_sources<'a>(job: &DiskJob, survey: &'a Survey) -> Vec<&'a HostDisks> {
+    let hosts_where = |is_good: fn(&Replica) -> bool| {
+        let hosts = job.staying_sites().filter_map(|it| survey.find(&it.host));
+        Vec::from_iter(hosts.filter(|it| it.replica(&job.resource).is_some_and(is_good)))
+    };
+    let newest = hosts_where(Replica::may_be_newest);
+    if !newest.is_empty() {
+        return newest;
+    }
+    hosts_where(|it| it.is_up() && !it.volumes.iter().any(|volume| volume.disk.is_unusable()))
 }
 
 /// Whether the host has left the disk to the staying ones, in the one move of which they have no
