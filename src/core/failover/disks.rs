@@ -218,13 +218,13 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             DrbdLink::of(peer, disk.configured).display_name()
         ));
     }
-    if is_newest(disk, local) {
-        return Some(msg!(
+    // A replica that nobody could outdate stays UpToDate, however long it has missed writes.
+    let warning = if is_newest(disk, local) {
+        msg!(
             "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
             name
-        ));
-    }
-    let warning = if may_be_newest(disk) {
+        )
+    } else if may_be_newest(disk) {
         msg!(
             "WARNING: the data of {} here may be older than on the dead host.",
             name
@@ -242,7 +242,7 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
 }
 
 /// How old the data of a disk is that has lost its peer, if that is known.
-pub(crate) fn data_age(disk: &DiskOnHost<'_>) -> Option<Message> {
+fn data_age(disk: &DiskOnHost<'_>) -> Option<Message> {
     let since = disk.last_replicated?;
     Some(msg!(
         "DRBD {} was last replicated at {}.",
