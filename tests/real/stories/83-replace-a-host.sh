@@ -68,7 +68,7 @@ runs_only_on b
 
 say "--- the four commands"
 on b 'xen-migrate setup ALL --install'
-gives 4 'ssh-keygen' '-R dom0-a'
+gives 4 "ssh-keygen -f /root/.ssh/known_hosts -R 'dom0-a'"
 on b 'ssh-keygen -R dom0-a && ssh -o StrictHostKeyChecking=accept-new dom0-a true'
 gives 0
 on b 'xen-migrate setup ALL --install'
