@@ -147,6 +147,12 @@ impl RememberedFleet {
         }
     }
 
+    /// Whether the host counts as dead on any other.
+    pub(crate) fn is_called_dead(&self, host: &HostName) -> bool {
+        let mut dead = self.0.values().flat_map(|record| record.dead.keys());
+        dead.any(|it| it.same_host(host))
+    }
+
     /// The serial of the dead host's record, if by that record it has called `us` dead too. Both
     /// must have parted at the same generation: otherwise they have been connected in between.
     pub(crate) fn serial_if_mutual(&self, dead: &DeadHost, us: &HostName) -> Option<u32> {

@@ -137,6 +137,9 @@ fn reachability_from_ping(
     match answer {
         Ok(pong) if pong.host.same_host(host) => Reachability::Alive(ANSWERS_PING.to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
+        Err(error) if signs_of_life::may_only_have_new_key(system, host, &error) => {
+            Reachability::Alive(error.reason())
+        }
         Err(error) => match error.fault {
             PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,
             PeerFault::Unreachable(SshFailure::Unreachable) => Reachability::Silent,

@@ -9,8 +9,9 @@ use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
 use crate::host::store::declared::LOST_REPLICAS;
-use crate::host::store::{dead_hosts, last_probes};
-use crate::peer::{PeerError, RemoteHost};
+use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
+use crate::peer::ssh::SshFailure;
+use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::System;
 
 /// Saves that a host no longer counts as dead here, and tells a running `failover ALL` that it has
@@ -28,11 +29,28 @@ pub(crate) fn record_if_responded<T>(
     host: &HostName,
     answer: &Result<T, PeerError>,
 ) -> bool {
-    let Some(sign) = PeerState::of(answer).sign_of_life() else {
+    let sign = match answer {
+        Err(error) if may_only_have_new_key(system, host, error) => Some("it responds"),
+        _ => PeerState::of(answer).sign_of_life(),
+    };
+    let Some(sign) = sign else {
         return false;
     };
     record(system, host, sign);
     true
+}
+
+/// Whether a response with another host key may come from the host itself. Only for a host that was
+/// called dead is it taken for that of a new machine.
+pub(super) fn may_only_have_new_key(
+    system: &dyn System,
+    host: &HostName,
+    error: &PeerError,
+) -> bool {
+    let is_about_it = |dead: &DeadHost| dead.host.same_host(host);
+    error.fault == PeerFault::Unreachable(SshFailure::HostKeyChanged)
+        && !dead_hosts::read(system).iter().any(is_about_it)
+        && !remembered_fleet::read(system).is_called_dead(host)
 }
 
 /// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this,
