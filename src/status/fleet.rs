@@ -15,7 +15,7 @@ use crate::core::words::diagnostic::Severity;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::words::names::{DomuName, HostName, has_host, join};
 use crate::fleet::witness::ask_witnesses_for_guests;
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
@@ -59,7 +59,7 @@ pub(super) fn run(
         }
     }
     if named.is_empty() {
-        add_hosts_not_included(report, &fleet, args.host.as_ref());
+        add_hosts_not_included(report, &fleet, &all_domus, args.host.as_ref());
         report
             .problems
             .extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
@@ -111,7 +111,7 @@ pub(super) fn run(
     Ok(if domus.iter().any(runs_twice) {
         // This code means that a person must look at the hosts.
         Exit::Undecided
-    } else if !fleet.have_all_answered() {
+    } else if !fleet.have_all_answered() || !unlisted.is_empty() {
         Exit::Unreachable
     } else if let Some(unknown) = unknown.first() {
         return Err(domu_not_found(context, &inspect_host(context)?, unknown));
@@ -161,7 +161,12 @@ fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
 
 /// Reports the hosts that only other hosts know and that gave no answer. What could not be seen
 /// must not pass for being well.
-fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Option<&HostName>) {
+fn add_hosts_not_included(
+    report: &mut ProblemReport,
+    fleet: &Fleet,
+    listed: &[Domu<'_>],
+    only: Option<&HostName>,
+) {
     for (host, no_answer) in fleet.unanswered_unrelated_hosts() {
         if is_selected(host, only) {
             let mut advice = Vec::from_iter(fleet.here.remembered.maintenance_remark(host));
@@ -176,17 +181,22 @@ fn add_hosts_not_included(report: &mut ProblemReport, fleet: &Fleet, only: Optio
             }
             if !no_answer.is_silence() {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other")));
-            } else if fleet
-                .here
-                .remembered
-                .distant_members(&fleet.here.host)
-                .contains(host)
-            {
+            } else if may_be_retired(fleet, listed, host) {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("it is to go")));
             }
             report.add(host, Note::new(no_answer.describe(), advice));
         }
     }
+}
+
+/// Whether no disk, no unfinished work on one, and no guest that is down leads to a silent host.
+fn may_be_retired(fleet: &Fleet, listed: &[Domu<'_>], host: &HostName) -> bool {
+    let distant = fleet.here.remembered.distant_members(&fleet.here.host);
+    let mut inventories = fleet.inventories().into_iter();
+    let down = fleet.unlisted_down_guests(listed, |it| it.same_host(host));
+    distant.contains(host)
+        && !inventories.any(|it| has_host(&it.hosts_of_disk_jobs(), host))
+        && down.is_empty()
 }
 
 /// For a domU that no answer has, while some answers are missing.
