@@ -45,13 +45,15 @@ pub(super) fn join(
         return WatchResult::default();
     };
     let earlier = earlier.unwrap_or_default().number;
+    // A handler that takes the watch over does not begin its wait anew.
+    let began_at = system.clock();
     loop {
         let lock = system.lock(&name, "fence-peer");
         if let Some(result) = record.known(system).filter(|it| it.number != earlier) {
             return result;
         }
         if !matches!(lock, Err(LockError::Held(_))) {
-            let mut result = watch(context, us, peer, drbd);
+            let mut result = watch(context, us, peer, drbd, began_at);
             result.number = earlier.wrapping_add(1);
             record.save_or_log(system, &result);
             return result;
@@ -62,9 +64,14 @@ pub(super) fn join(
     }
 }
 
-fn watch(context: Context<'_>, us: &HostName, peer: &HostName, drbd: &DrbdState) -> WatchResult {
+fn watch(
+    context: Context<'_>,
+    us: &HostName,
+    peer: &HostName,
+    drbd: &DrbdState,
+    began_at: Duration,
+) -> WatchResult {
     let system = context.system;
-    let began_at = system.clock();
     let remote = RemoteHost::new(system, us, peer);
     let mut result = WatchResult::default();
     let mut ping = None;
