@@ -79,6 +79,10 @@ type_advice() { # host command depth
 	fi
 	case $command in
 	*' failover '*) fails_over "$1" "$command" ;;
+	*' --keep '*)
+		root_ssh_from "$1"
+		on "$1" "$command"
+		;;
 	*) on "$1" "$command" ;;
 	esac
 	drbd_settles
@@ -127,10 +131,9 @@ is_true() { # condition host-of-the-command domU
 	'its host is dead') [ -z "$running" ] && ! alive "$(last_writer)" ;;
 	'HOST is reachable again' | 'HOST is up again') reaches "$2" "$host" ;;
 	'that is resolved') is_everything_up ;;
-	'HOST is StandAlone') is_standalone "$host" ;;
 	'it is StandAlone again' | 'that does not help') is_standalone a || is_standalone b || is_standalone c ;;
 	'HOST has the data to keep' | 'HOST has the disk to keep' | 'HOST has the best data that is left') [ "$host" = "$(keeper)" ] ;;
-	'the changes of '*' can be discarded' | 'HOST has the discarded changes, too')
+	'the changes of '*' can be discarded')
 		[ "$host" != "$(keeper)" ] && ! replicates "$resources" "$host" "$(keeper)"
 		;;
 	*' has no changes that you need' | 'the domain on HOST is the wrong one' | 'it on HOST is the wrong domain') [ "$host" != "$(keeper)" ] ;;
@@ -139,7 +142,7 @@ is_true() { # condition host-of-the-command domU
 	'it--migratedaway on HOST is the wrong domain') ! has_latest_memory "$host" ;;
 	'it has, or you are unsure') ! has_latest_memory "$host" && [ "$running" != "$host" ] ;;
 	'it is running only here' | 'it is running there') [ -n "$running" ] && [ "$running" != "$host" ] ;;
-	'it should run' | 'it should run here' | *' should run at home' | 'it should go home' | *' last writes may be lost') true ;;
+	'it should run' | 'they should run' | 'it should run here' | *' should run at home' | 'it should go home' | *' last writes may be lost') true ;;
 	'the resync is over' | 'it does not arrive' | 'it stays paused' | 'it was not paused on purpose' | 'a start was interrupted') true ;;
 	'it is not being saved or migrated by hand' | 'nothing uses it' | 'it is over' | 'the maintenance is over'* | *' stays up' | 'it--incoming on HOST is the wrong domain') true ;;
 	'its home is another host' | 'its console is of no more use' | 'its memory need not be examined') true ;;

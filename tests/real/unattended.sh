@@ -16,7 +16,7 @@ everywhere() { # command
 }
 
 root_ssh_from() { # host
-	on "$1" "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519 && cat /root/.ssh/id_ed25519.pub"
+	on "$1" "[ -e /root/.ssh/id_ed25519 ] || ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub"
 	gives 0
 	everywhere "echo '${out##*$'\n'}' >>/root/.ssh/authorized_keys"
 }
