@@ -3,7 +3,7 @@
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
-use crate::core::disk::volume::{DRBD_MAGICS, LvmVolume, VolumeName};
+use crate::core::storage::lvm::{DRBD_MAGICS, LvmVolume, VolumeName};
 use crate::core::words::message::Message;
 use crate::core::words::size::Size;
 use crate::host::observe::block_layers::written_sectors;

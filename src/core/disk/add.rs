@@ -8,9 +8,9 @@ use super::new_replica::{
 };
 use super::resync::undecided_options;
 use super::survey::{HostDisks, Survey};
-use super::volume::VolumeName;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::Note;
 use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;

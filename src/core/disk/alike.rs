@@ -2,8 +2,8 @@
 
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey};
-use super::volume::{LvmVolume, VolumeName};
 use crate::core::drbd::layout::Site;
+use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;

@@ -8,7 +8,7 @@ use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
 use super::survey::{HostDisks, Survey};
-use super::volume::VolumeName;
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::HostName;

@@ -3,7 +3,7 @@
 
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, UsedByDrbd};
-use super::volume::VolumeName;
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, join, unique};

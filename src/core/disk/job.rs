@@ -1,9 +1,9 @@
 //! What is to become of one disk, and the steps that a host can be asked to do for that.
 
 use super::edit::FileChange;
-use super::volume::VolumeName;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::lifecycle::events::replica_move::MoveWrite;
+use crate::core::storage::lvm::VolumeName;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::size::Size;

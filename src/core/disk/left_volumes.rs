@@ -3,8 +3,8 @@
 
 use super::permit::{DiskCopy, may_give_up};
 use super::survey::{HostDisks, Survey};
-use super::volume::{LvmVolume, VolumeName};
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::core::words::size::Size;

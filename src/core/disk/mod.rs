@@ -34,7 +34,6 @@ pub(crate) mod survey;
 mod target;
 #[cfg(test)]
 mod tests;
-pub(crate) mod volume;
 
 use crate::core::words::advice::Note;
 use crate::core::words::names::HostName;

@@ -3,11 +3,11 @@
 
 use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use super::survey::{HostDisks, Survey, volume_below};
-use super::volume::VolumeName;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Replication};
 use crate::core::replication::connect::may_adjust;
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::size::{MIB, Size};
 use crate::msg;

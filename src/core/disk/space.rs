@@ -3,7 +3,7 @@
 
 use super::job::{DiskStep, DiskTask};
 use super::survey::{HostDisks, Survey};
-use super::volume::{LvmVolume, VolumeName};
+use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::names::HostName;
 use crate::core::words::size::Size;

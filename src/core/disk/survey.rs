@@ -4,7 +4,6 @@ use super::choose::prefer;
 use super::conf_text::statements;
 use super::edit::{FileChange, FileText};
 use super::job::{DiskJob, DiskStep};
-use super::volume::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{
@@ -12,6 +11,7 @@ use crate::core::drbd::{
 };
 use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
+use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::stored::last_primary::LastPrimaries;
 use crate::core::stored::notes::AbandonedData;

@@ -3,8 +3,8 @@
 use super::choose::{Choices, free_minor, free_port, prefer};
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, volume_below};
-use super::volume::VolumeName;
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;

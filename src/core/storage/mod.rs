@@ -12,6 +12,7 @@ mod disk;
 mod disk_list;
 mod extent;
 mod layers;
+pub(crate) mod lvm;
 mod mapping;
 pub mod volumes;
 mod wording;

@@ -1,9 +1,9 @@
 //! Stores the unfinished jobs of `xen-migrate disk`, each in a file. Only that verb knows all of
 //! their contents.
 
-use crate::core::disk::volume::VolumeName;
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
+use crate::core::storage::lvm::VolumeName;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
