@@ -19,7 +19,6 @@ use crate::host::old_copies;
 use crate::host::peers::{Peers, roles};
 use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
-use crate::peer::ssh;
 use crate::system::System;
 
 /// Takes the records that a peer has `told`, and then corrects that of this host.
@@ -107,7 +106,7 @@ pub(super) fn other_hosts(system: &dyn System, here: &Inventory) -> Vec<HostName
     if here.read_errors.is_empty() {
         SeenHost::of(here).note_in(&mut remembered);
     }
-    remembered.note_members(&here.host, ssh::fleet_members(system));
+    remembered.note_members(&here.host, remembered_fleet::members(system));
     remembered.other_hosts(&here.host)
 }
 

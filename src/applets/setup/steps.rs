@@ -29,7 +29,7 @@ use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::{migrate_tab, status_file};
+use crate::host::store::{migrate_tab, remembered_fleet, status_file};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
 use crate::peer::root_program::RootStep;
@@ -173,7 +173,7 @@ fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Resu
     for entry in migrate_tab::read(system)?.entries {
         report.peers.extend(entry.hosts);
     }
-    report.members = ssh::fleet_members(system);
+    report.members = remembered_fleet::members(system);
     report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
     Ok(())

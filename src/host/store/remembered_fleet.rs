@@ -3,11 +3,12 @@
 //! The other hosts have the same records, so the next list or `status --fleet` fills a lost file
 //! again. Until then a damaged one stays, as the sign that they have to be asked.
 
+use crate::core::login::{AUTHORIZED_KEYS, key_lines};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
-use crate::peer::ssh;
 use crate::system::System;
+use std::path::Path;
 
 const RECORD: Record<RememberedFleet> = Record::new(
     "/var/lib/xen-migrate/fleet.json",
@@ -28,6 +29,13 @@ pub(crate) fn is_damaged(system: &dyn System) -> bool {
     RECORD.read(system).is_err() && RECORD.known(system).is_none()
 }
 
+/// The hosts that `setup ALL` has joined with this one, by their keys.
+pub(crate) fn members(system: &dyn System) -> Vec<HostName> {
+    let path = system.resolve(Path::new(AUTHORIZED_KEYS));
+    let file = path.and_then(|path| system.read(Path::new(&path)));
+    key_lines::fleet_members(&String::from_utf8_lossy(&file.unwrap_or_default()))
+}
+
 /// Changes the records, and returns them. A failure to save them is ignored.
 ///
 /// There is no lock: of two simultaneous changes one may be lost, and the next sync makes it again.
@@ -39,7 +47,7 @@ pub(crate) fn update(
     let mut after = RememberedFleet::default();
     let _ = RECORD.update(system, |fleet| {
         change(fleet);
-        fleet.note_members(us, ssh::fleet_members(system));
+        fleet.note_members(us, members(system));
         fleet.forget_retired_hosts(us);
         after = fleet.clone();
         if fleet.knows_only(us) && is_damaged(system) {

@@ -17,7 +17,7 @@ pub(crate) use failure::{
 
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
-use crate::core::login::key_lines::{self, KeyRights, rights_of};
+use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::words::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -41,18 +41,9 @@ const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_
 /// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
 /// same, so these are also the rights to advise for this host's key there.
 pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
-    rights_of(&authorized_keys(system)?, peer)
-}
-
-/// See [`key_lines::fleet_members`].
-pub(crate) fn fleet_members(system: &dyn System) -> Vec<HostName> {
-    key_lines::fleet_members(&authorized_keys(system).unwrap_or_default())
-}
-
-fn authorized_keys(system: &dyn System) -> Option<String> {
     let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
     let file = system.read(Path::new(&path)).ok()?;
-    Some(String::from_utf8_lossy(&file).into_owned())
+    rights_of(&String::from_utf8_lossy(&file), peer)
 }
 
 fn has_config(system: &dyn System) -> bool {
