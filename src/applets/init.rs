@@ -15,18 +15,20 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::disk::kept::may_have_kept_volumes;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
-use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
+use crate::system::{System, To};
 
 const TABLE_HEADER: &str =
     "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
@@ -46,7 +48,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     // Ask the other hosts about all domUs too.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let mut fleet = fleet::ask(system, here, &request, &[]);
-    restore::find_lost_replicas(system, &mut fleet);
+    find_lost_replicas(system, &mut fleet);
     if args.write {
         restore::save_lost_replicas(system, &fleet).map_err(failed)?;
     }
@@ -98,7 +100,7 @@ pub(super) fn restore_if_blank(
     fleet: &mut Fleet,
 ) -> Result<Vec<Message>, Message> {
     let system = context.system;
-    restore::find_lost_replicas(system, fleet);
+    find_lost_replicas(system, fleet);
     if fleet.blank(&fleet.here).is_none() {
         return Ok(Vec::new());
     }
@@ -126,6 +128,24 @@ pub(super) fn restore_if_blank(
         notes.push(note.to_message());
     }
     Ok(notes)
+}
+
+/// If this host is new in the place of another, adds to its inventory which replicas it has lost.
+/// A volume that has outlasted the installation is not lost, and may have the newest data.
+fn find_lost_replicas(system: &dyn System, fleet: &mut Fleet) {
+    let found = fleet.replicas_of_predecessor();
+    if found.is_empty() || !domu_lists::has_never_sent(system) {
+        return;
+    }
+    let mut paths = Vec::new();
+    for there in fleet.inventories() {
+        let configured = there.configured.iter();
+        let lost = configured.filter(|it| found.contains(&it.resource));
+        paths.extend(lost.flat_map(|it| &it.volumes).map(|it| it.disk.as_str()));
+    }
+    if !may_have_kept_volumes(system, &paths) {
+        fleet.here.lost_replicas = unique([found, fleet.here.lost_replicas.clone()].concat());
+    }
 }
 
 fn restored_lines(restoration: &Restoration) -> Vec<String> {

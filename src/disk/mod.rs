@@ -8,6 +8,7 @@ mod fill;
 mod hosts;
 mod image;
 mod inspect;
+pub(crate) mod kept;
 mod list;
 mod lvm;
 mod old_hosts;

@@ -200,6 +200,10 @@ impl JobOnHost<'_> {
         // The device has grown meanwhile, so the zeros may have crossed its resync.
         if !is_unused() {
             verify::watch(self.system, self.job, true)?;
+            return Err(msg!(
+                "{}\nIf the guest uses the added space already, check its data there.",
+                has_changed(&self.replica()?)
+            ));
         }
         written
     }

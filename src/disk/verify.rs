@@ -1,5 +1,6 @@
 //! Compares the replicas after a growing, if that is owed. [`growing_disks`] says when it is.
 
+use super::fill;
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
@@ -32,6 +33,10 @@ pub(super) fn watch(system: &dyn System, job: &DiskJob, is_owed: bool) -> Result
     let (DiskWork::Grow(size), Some(site)) = (&job.work, site) else {
         return Ok(());
     };
+    // The volume that was attached may be another one, without the zeros.
+    if self::is_owed(system, job) {
+        fill::forget(system, job)?;
+    }
     // The job's own command may add to the size.
     let resource = &job.resource;
     let command = OwnCommand::GrowDisk(resource, *size).to_string();

@@ -14,6 +14,7 @@ use crate::host::act::services::{delete, exists, write};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::declared::LAST_REPLICATED;
+use crate::host::store::record::{Record, Rules};
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
@@ -23,6 +24,22 @@ use std::time::Duration;
 /// The file is empty, so a full disk still takes it.
 fn bid_path(name: &ResourceName) -> String {
     format!("/var/lib/xen-migrate/bid-{name}")
+}
+
+/// The generation that was outdated here. DRBD 8 drops its own mark when it connects to a peer
+/// without a disk (`sanitize_state`).
+fn outdated_generation(name: &ResourceName) -> Record<DataGeneration> {
+    let path = format!("/var/lib/xen-migrate/outdated-{name}.json");
+    Record::at(path, Rules::CACHE)
+}
+
+/// Whether the replica still has the data that was outdated, whatever DRBD calls it now.
+pub(crate) fn was_outdated(system: &dyn System, here: &DrbdState, name: &ResourceName) -> bool {
+    let Some(old) = outdated_generation(name).known(system) else {
+        return false;
+    };
+    let now = here.generations(system, std::slice::from_ref(name));
+    now.get(name).is_none_or(|it| it.current == old.current)
 }
 
 /// Held to make a bid and to answer a request, so that neither overlooks the other.
@@ -61,6 +78,10 @@ pub(crate) fn answer(
     let before = read();
     let due = judge(&before)?;
     for file in &due {
+        let replica = before.kernel_replica(&file.resource);
+        if let Some(generation) = replica.and_then(|it| it.data_generation.as_ref()) {
+            outdated_generation(&file.resource).save_or_log(system, generation);
+        }
         drbd::outdate(system, before.major_version, file)?;
         system.log(&format!(
             "{}: outdated, {asker} goes on alone",
@@ -178,6 +199,11 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
         let bid = bid_path(&replica.resource);
         if exists(system, &bid) {
             let _ = delete(system, &bid);
+        }
+        let outdated = outdated_generation(&replica.resource);
+        let is_compared = replica.is_up_to_date() && replica.uncompared_peer_volume().is_none();
+        if is_compared && outdated.known(system).is_some() {
+            let _ = outdated.remove(system);
         }
     }
 }

@@ -7,16 +7,17 @@ use super::job::{DiskJob, DiskStep, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
-use super::survey::{HostDisks, Survey};
+use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::Replica;
 use crate::core::stored::former_replica::last_move_number;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::core::words::names::{HostName, has_host};
 use crate::msg;
 
 /// Refuses to replace what may be good data.
-pub(super) fn check_is_lost(resource: &ResourceName, host: &HostDisks) -> Result<(), Note> {
+fn check_is_lost(job: &DiskJob, host: &HostDisks) -> Result<(), Note> {
+    let resource = &job.resource;
     if host.has_all_disks_attached(resource) {
         let state = host.running_replica(resource)?.describe();
         return Err(msg!(
@@ -26,26 +27,46 @@ pub(super) fn check_is_lost(resource: &ResourceName, host: &HostDisks) -> Result
         )
         .into());
     }
-    // After a boot or a `drbdadm down`, its data may be the newest.
+    let mut kept = Vec::from_iter(job.site(&host.host).into_iter().flat_map(|it| &it.volumes));
+    kept.retain(|it| volume_below(it, &host.host).is_ok_and(|name| host.volume(&name).is_some()));
+    // A peer turns UpToDate beside a disk that was never attached, whatever that one has.
+    let is_late = host.replica(resource).is_some_and(|it| it.has_late_disk)
+        || (host.can_rehearse
+            && kept
+                .iter()
+                .any(|it| !host.sector_sizes.contains_key(&it.disk)));
     let has_good_peer = host.links(resource).iter().any(|link| link.is_up_to_date());
-    if host.with_unused_metadata.contains(resource) && !has_good_peer {
-        let what = msg!(
-            "The volume of {} on {} may still have its data, which DRBD has not compared with a peer's.",
-            resource,
-            host.host
-        );
-        let advice = Advice::If(
-            msg!("the disk is good"),
-            format!("drbdadm adjust {resource}"),
-        );
-        return Err(Note::new(what, [advice.on(&host.host)]));
-    }
-    Ok(())
+    // A host that a move has left is known to be behind.
+    let has_left = job.follows.is_some()
+        || host.former_replica(resource, &host.host).is_some()
+        || host
+            .jobs
+            .iter()
+            .any(|it| it.resource == *resource && it.id != job.id);
+    let advice = if host.with_unused_metadata.contains(resource) && (is_late || !has_good_peer) {
+        // After a boot or a `drbdadm down`, its data may be the newest.
+        let adjust = format!("drbdadm adjust {resource}");
+        Advice::If(msg!("the disk is good"), adjust).on(&host.host)
+    } else if host.config_of(resource).is_none() && !kept.is_empty() && !has_left {
+        Advice::Do(msg!(
+            "Copy the resource from a peer's drbd.conf to {}, and run there: {}",
+            host.host,
+            format!("drbdadm adjust {resource}")
+        ))
+    } else {
+        return Ok(());
+    };
+    let what = msg!(
+        "The volume of {} on {} may still have its data, which DRBD has not compared with a peer's.",
+        resource,
+        host.host
+    );
+    Err(Note::new(what, [advice]))
 }
 
 pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -> Result<(), Note> {
     let target = survey.host(host)?;
-    check_is_lost(&job.resource, target)?;
+    check_is_lost(job, target)?;
     // A Consistent source may lack what the lost replica had, unless a move has let that one go.
     if has_left_in_cancelled_move(job, target) {
         check_source(job, survey, Replica::may_be_newest)?;
@@ -123,7 +144,7 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
         .any(|(_, step)| matches!(step, DiskStep::LeaveBehind(_)))
         && !survey.has_begun(job)
     {
-        check_is_lost(&job.resource, survey.host(host)?)?;
+        check_is_lost(job, survey.host(host)?)?;
     }
     if let Some(briefing) = domus::briefing(job, survey) {
         return Ok(briefing);

@@ -29,6 +29,8 @@ pub struct LocalFacts {
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
     pub consistent_but_newest_disks: Vec<ResourceName>,
+    /// The disks that another host has had outdated. DRBD may have dropped that mark.
+    pub outdated_disks: Vec<ResourceName>,
     /// The operator of `failover ALL` has accepted data that may be old.
     pub accepts_old_data: bool,
 }
@@ -62,7 +64,7 @@ fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
         disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
     // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
     // long another host goes on without it.
-    is_up_to_date && !disk.is_suspect_as_standalone()
+    is_up_to_date && !disk.is_suspect_as_standalone() && !local.outdated_disks.contains(disk.name())
 }
 
 /// Whether the data here may be the newest: each volume is UpToDate or Consistent.

@@ -5,7 +5,8 @@
 //!
 //! A lost replica lets starts go without the host, so what a host fails to show is no evidence of
 //! it: its `/var` may not be mounted, or its volumes be late. A person's `setup ALL` or `init` must
-//! have found the host new ([`Fleet::replicas_of_predecessor`]), and the host have saved that.
+//! have found the host new ([`Fleet::replicas_of_predecessor`]) and without its volumes, and the
+//! host have saved that.
 
 use super::domu::Domu;
 use super::hosts::Fleet;

@@ -26,7 +26,7 @@ use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedE
 use crate::core::stored::notes::{self, StopMark};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::words::names::{DomuName, HostName};
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -96,14 +96,6 @@ impl Restoration {
             domu_lists::update_own(context.system, |own| own.list.domus.extend(records))?;
         }
         Ok(failures)
-    }
-}
-
-/// If this host is new in the place of another, adds to its inventory which replicas it has lost.
-pub(crate) fn find_lost_replicas(system: &dyn System, fleet: &mut Fleet) {
-    if domu_lists::has_never_sent(system) {
-        let found = fleet.replicas_of_predecessor();
-        fleet.here.lost_replicas = unique([found, fleet.here.lost_replicas.clone()].concat());
     }
 }
 

@@ -159,6 +159,8 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
         plan.last_steps = last_steps(ends)?;
     } else {
         check_only_keeper_has_domu(keeper, ends)?;
+        let mixed = warnings_of_connected_disks(keeper, &plan.discards);
+        plan.warnings.extend(mixed);
     }
     plan.steps.extend(connects);
     Ok(plan)
@@ -334,7 +336,38 @@ fn check_replicas<'a>(
         let newer = Advice::keep_data_of(&loser.host, keeper.domu.as_str());
         return Err(Note::new(what, [newer]));
     }
+    // The marks of a crash look like changes, and releases before 0.8.0 send no generation. DRBD
+    // overwrites no Primary.
+    if (kept.replica.data_generation.is_none() || lost.replica.data_generation.is_none())
+        && keeper.drbd_version != Some(DrbdVersion::V9)
+        && kept.replica.role != Role::Primary
+        && lost.kib_written_without(&keeper.host) != Some(0)
+    {
+        let what = msg!(
+            "cannot tell whether {} only has older data of DRBD {}, which DRBD would overwrite",
+            keeper.host,
+            name
+        );
+        let advice = msg!("Both hosts need xen-drbd 0.8.0, and the role Secondary.");
+        return Err(Note::new(what, [Advice::Do(advice)]));
+    }
     Ok((lost, towards_keeper, towards_loser))
+}
+
+/// A disk that only a loser has changed had no split brain, and has been copied from there.
+fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> Vec<Message> {
+    let mut warnings = Vec::new();
+    for kept in keeper.replicas.iter().filter(|_| keeper.domains.is_empty()) {
+        if let Some(discard) = discards.iter().find(|it| is_connected(kept, &it.loser)) {
+            warnings.push(msg!(
+                "WARNING: DRBD {} is connected, and keeps what {} has written. The disks of {} may not fit together.",
+                kept.replica.resource,
+                discard.loser,
+                keeper.domu
+            ));
+        }
+    }
+    warnings
 }
 
 /// What the figures do not show.

@@ -186,6 +186,10 @@ impl Fleet {
             self.meet_diskless_primary(end.host, resource, end.peer);
             let replica = self.replica_mut(end.host, resource).expect("a replica");
             replica.stays_outdated = false;
+            // "D_CONSISTENT and D_OUTDATED vanish when we get connected" (`sanitize_state`)
+            if !is_v9 && !are_compared {
+                replace(&mut replica.disks, &Disk::Outdated, &Disk::UpToDate);
+            }
             replica.crashed &= is_v9 || !are_compared;
             let link = replica.peers.get_mut(end.peer).expect("a connection");
             link.state = Connection::Connected;
