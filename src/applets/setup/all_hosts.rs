@@ -495,6 +495,9 @@ impl<'a> FleetSetup<'a> {
         for problem in &report.problems {
             self.print_problem(host, problem.clone());
         }
+        for advice in report.cause.iter().flat_map(|it| it.to_note().advice) {
+            self.context.err(msg!("  {}", advice.on(host).to_message()));
+        }
     }
 
     fn print_problem(&mut self, host: &HostName, why: Message) {

@@ -25,6 +25,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, has_host, unique};
+use crate::core::words::stored_note::StoredNote;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -95,6 +96,8 @@ pub(super) struct StepReport {
     pub notes: Vec<Message>,
     /// What could not be done.
     pub problems: Vec<Message>,
+    /// The last of them with its advice, whose commands a `Message` would not keep whole.
+    pub cause: Option<StoredNote>,
 }
 
 /// Runs `setup ALL --step`.

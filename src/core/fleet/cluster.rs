@@ -75,7 +75,7 @@ impl Fleet {
 
     /// The advice to run the set-up again. That drops a member that has no disk left.
     fn cluster_setup_advice(&self) -> Advice {
-        let setup = self.once_all_answer(OwnCommand::SetupCluster.as_fix());
+        let mut setup = self.once_all_answer(OwnCommand::SetupCluster.as_fix());
         let inventories = self.inventories();
         let is_emptied = |host: &&HostName| {
             let mut others = inventories.iter().filter(|it| it.host != **host);
@@ -87,10 +87,15 @@ impl Fleet {
                 && !others.any(|it| has_host(&it.peers, host))
         };
         let reports = self.cluster_reports().into_iter();
-        match reports.flat_map(|(_, it)| &it.members).find(is_emptied) {
-            Some(host) => setup.when(msg!("{} is to leave the cluster", host)),
-            None => setup,
+        if let Some(host) = reports.flat_map(|(_, it)| &it.members).find(is_emptied) {
+            setup = setup.when(msg!("{} is to leave the cluster", host));
         }
+        for (host, report) in self.cluster_reports() {
+            if self.table_problem(host, report).is_some() {
+                setup = setup.when(msg!("power-tab.txt is corrected on {}", host));
+            }
+        }
+        setup
     }
 
     /// The members whose part could not be seen. One without a vote is named for that.

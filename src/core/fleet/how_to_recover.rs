@@ -63,7 +63,12 @@ impl Domu<'_> {
             return vec![Advice::recover(name)];
         };
         let later = Advice::recover_once_reachable(name, host);
+        let mut links = on.links();
+        let is_lost = links.any(|link| link.may_lead_to(host) && link.is_trying_to_connect());
         match self.answer_status(host) {
+            AnswerStatus::NotAsked if partner.is_some() && is_lost => {
+                vec![later, on.how_to_fail_over(name, host)]
+            }
             AnswerStatus::Answered | AnswerStatus::NotAsked => vec![Advice::recover(name)],
             AnswerStatus::Unanswered if partner.is_some() => {
                 vec![later, on.how_to_fail_over(name, host)]

@@ -133,7 +133,7 @@ impl Fleet {
         reasons
     }
 
-    fn table_problem(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
+    pub(super) fn table_problem(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
         // A watchdog needs no switches. But a table that only the others have was forgotten here.
         let is_forgotten = |other: &HostName| {
             let mut reports = self.cluster_reports().into_iter();

@@ -11,8 +11,9 @@ use crate::core::cluster::status::NodeState;
 use crate::core::cluster::watchdog::START_DELAY_SECONDS;
 use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::protocol::hex;
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
+use crate::core::words::stored_note::StoredNote;
 use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::inspect::drbd_state;
@@ -74,7 +75,13 @@ pub(in crate::applets::setup) fn perform(
     report: &mut StepReport,
 ) -> Result<(), Message> {
     match step {
-        ClusterStep::Inspect(hosts) => report.cluster = Some(inspect(system, us, hosts)?),
+        ClusterStep::Inspect(hosts) => {
+            if let Err(note) = power_tab::read(system) {
+                report.cause = Some(StoredNote::of(&note));
+                return Err(note.what);
+            }
+            report.cluster = Some(inspect(system, us, hosts)?);
+        }
         ClusterStep::InspectMembership => report.cluster = Some(membership(system)?),
         ClusterStep::ProbeQdevice(address) => qdevice::probe(system, *address)?,
         ClusterStep::ListGuests => report.guests = guests(system)?,
@@ -127,9 +134,7 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         has_softdog: cluster_installation::has_softdog(system),
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
         is_in_maintenance: cluster_maintenance::read(system).is_some(),
-        switched_hosts: power_tab::read(system)
-            .map_err(|note| note.to_message())?
-            .hosts(),
+        switched_hosts: power_tab::read(system).map_err(|note| note.what)?.hosts(),
         drbd_addresses: drbd.conf.addresses.clone(),
         has_drbd9: drbd.major_version == Some(DrbdVersion::V9),
         unprotected: cluster_status::unprotected_resources(system, &drbd),

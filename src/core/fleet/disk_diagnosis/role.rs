@@ -7,7 +7,7 @@
 use crate::core::fleet::diagnosis::other_domu_using_disks;
 use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::Domu;
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
 use crate::core::fleet::problem::{PeerName, PrimaryFix, Problem};
 
 impl<'a> Domu<'a> {
@@ -28,6 +28,12 @@ impl<'a> Domu<'a> {
         // Several domUs may read the same disk, so any of them explains why it is Primary.
         let is_read_only = !disk.is_exclusive();
         if is_read_only && (disk.used_by.is_some() || !on.domains.is_empty()) {
+            return None;
+        }
+        // A host that has only that disk of the domU cannot tell that it is only read.
+        let is_read =
+            |it: &DiskOnHost<'_>| it.name() == disk.name() && it.sharing == DiskSharing::ReadOnly;
+        if on.domains.is_empty() && !on.has_config && self.disks().any(is_read) {
             return None;
         }
         if on.domains.is_empty() {

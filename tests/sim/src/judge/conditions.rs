@@ -147,6 +147,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     // What is not so yet when it is printed.
     ("that is resolved", later),
     ("that is corrected", later),
+    ("power-tab.txt is corrected on HOST", later),
     (
         "HOST has just lost power, DRBD notices in half a minute",
         later,
