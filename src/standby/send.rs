@@ -139,7 +139,9 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
 /// that miss writes, and gets the list.
 fn sync_with_lost_peers(context: Context<'_>, before: &HostState) -> Result<(), Message> {
     let system = context.system;
-    let answers = memory::ask_past_absent_peers(system, before);
+    let mut answers = memory::ask_past_absent_peers(system, before);
+    // A host that has left this one with an old copy would refuse the list.
+    answers.retain(|there| there.news_for(&before.host).is_empty());
     if answers.is_empty() {
         return Ok(());
     }

@@ -2,6 +2,7 @@
 
 use super::cancel;
 use super::job::DiskJob;
+use super::next_step;
 use super::plan::check_hosts_answer;
 use super::relocate::{needs_consent, with_valid_consent};
 use super::survey::{HostDisks, Survey};
@@ -154,6 +155,7 @@ pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
         Some(old) if needs_consent(&job, &old.host, survey) => {
             Advice::accept_old_data(&job.command, &old.host)
         }
+        _ if next_step(&job, survey).is_err() => finish.when(msg!("it can go on")),
         _ => finish,
     }
 }
