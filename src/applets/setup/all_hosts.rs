@@ -68,7 +68,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
             return Err(Failure::new(Exit::Unreachable, text));
         }
         let text = msg!(
-            "Neither drbd.conf nor {} names another host. Name them: {}",
+            "Neither drbd.conf nor {} names another host. Name them:\n  {}",
             migrate_tab::PATH,
             Message::command(format!("{} --add HOST,HOST", OwnCommand::SetupAll))
         );
@@ -234,7 +234,8 @@ impl<'a> FleetSetup<'a> {
         self.hosts.retain(|found| !has_host(&former, &found.host));
         for (host, why) in failures {
             if has_host(&names, &host) {
-                self.print_problem(&host, why);
+                self.has_problems = true;
+                self.context.err(msg!("{}: {}", host, why));
             } else if !has_host(&former, &host) && !has_host(&self.host_names(), &host) {
                 self.note_lost_member(host, why);
             }
@@ -255,11 +256,11 @@ impl<'a> FleetSetup<'a> {
                 .iter()
                 .any(|it| has_host(&found, it))
         };
+        self.context.err(msg!("{}: {}", host, why));
         if remembered.domus_wanted_on(&host).iter().all(is_elsewhere) {
-            self.context.err(msg!("{}: {}", host, why));
             self.lost_members.push(host);
         } else {
-            self.print_problem(&host, why);
+            self.has_problems = true;
         }
     }
 
