@@ -207,6 +207,10 @@ pub(super) fn check_start(
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
         ..disks_without(drbd, resources, &plan.dead_hosts)
     };
+    // The consent to old data is for the domUs whose disks show it, because those were named.
+    let mut replicas = resources.iter().filter_map(|it| drbd.kernel_replica(it));
+    let is_old_data_accepted = plan.permit.cause() == StartCause::Failover
+        || (job.accepts_old_data && replicas.any(|it| !it.may_be_newest()));
     match ask(
         system,
         &snapshot.host,
@@ -219,9 +223,7 @@ pub(super) fn check_start(
             "Warning: cannot ask the cluster whether the data here is old: {}",
             why
         ))),
-        ClusterVerdict::OldData(why) if plan.permit.cause() == StartCause::Failover => {
-            Ok(Some(msg!("WARNING: {}.", why)))
-        }
+        ClusterVerdict::OldData(why) if is_old_data_accepted => Ok(Some(msg!("WARNING: {}.", why))),
         ClusterVerdict::OldData(why) | ClusterVerdict::NeedsPerson(why) => {
             let by_name = OwnCommand::Failover {
                 domu: &snapshot.domu,
