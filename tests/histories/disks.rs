@@ -71,7 +71,9 @@ pub fn replace_all(game: &mut Game<'_>) -> Verdict {
                 truth::is_connected_to_all(fleet, domu, host)
                     && !hosts.any(|on| truth::is_standalone(fleet, domu, on))
             });
-            if is_connected && game.truth(|fleet| truth::has_failed_disk(fleet, domu, host)) {
+            // So does any other problem of the domU. `put_in_order` follows the rest.
+            let is_due = is_connected && !operator::puts_off_the_disk(&status, domu.name);
+            if is_due && game.truth(|fleet| truth::has_failed_disk(fleet, domu, host)) {
                 let what = format!("no advice attaches the new disk of {}", domu.name);
                 return fail(Rule::Advice, what, &[&status]);
             }

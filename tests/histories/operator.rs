@@ -122,6 +122,14 @@ pub fn follow_status(game: &mut Game<'_>, host: &str) -> Verdict<Ran> {
     Ok(status)
 }
 
+/// Whether the domU has advice, but none yet for a replaced disk.
+pub fn puts_off_the_disk(status: &Ran, domu: &str) -> bool {
+    let mut own = problems(status);
+    own.retain(|it| it.text.starts_with(&format!("{domu}:")) && !it.advice.is_empty());
+    let mut advice = own.iter().flat_map(|it| &it.advice);
+    !own.is_empty() && !advice.any(|it| it.command.contains("create-md"))
+}
+
 /// Types the first advice with this condition that holds.
 pub fn follow_only(game: &mut Game<'_>, ran: &Ran, condition: &str) -> Verdict {
     for problem in problems(ran) {
