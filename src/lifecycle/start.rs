@@ -167,7 +167,10 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
         return failure.with_cause(why);
     }
     let disks = here.snapshot.map(|it| it.disks.iter().as_slice());
-    let is_unmanaged = disks.and_then(why_unmanaged).is_some();
+    // A bare `xl create` on a shared resource would go past the lock across the hosts.
+    let is_unmanaged = disks.is_some_and(|disks| {
+        why_unmanaged(disks).is_some() && disks.iter().all(|it| it.stack.is_none())
+    });
     let mut advice = Vec::new();
     if failure.exit == Exit::Usage {
         advice.push(Advice::Do(msg!("Correct it on {}.", here.host)));
