@@ -256,17 +256,12 @@ fn print_stopped(context: Context<'_>, domu: &DomuName, here: &DomuSnapshot, the
     } else {
         msg!("Its disks are not UpToDate on both hosts.")
     };
-    let mut start = here.how_to_start();
-    // A third host that is missing may keep the start waiting.
-    if !here.all_replicas().all(|it| it.replica.is_connected()) {
-        start = start.when(msg!("{} should run", domu));
-    }
     context.err(msg!(
         "{} is stopped on {} and {}.\n{}\n  {}",
         domu,
         here.host,
         there.host,
         disks,
-        context.advice(&start, &here.host)
+        context.advice(&here.how_to_start(), &here.host)
     ));
 }
