@@ -126,6 +126,7 @@ fn with_values(arg: Arg, names: &CompletionNames) -> Arg {
         "DOMU" => names.domus.clone(),
         "ALL|DOMU" => [&["ALL".to_string()], &names.domus[..]].concat(),
         "ALL|HOST" => [&["ALL".to_string()], &names.hosts[..]].concat(),
+        "HOST|DOMU" => [&names.hosts[..], &names.domus[..]].concat(),
         "HOST" => names.hosts.clone(),
         "CHECK" => Check::IGNORABLE.iter().map(Check::to_string).collect(),
         "xl|xm" => vec!["xl".to_string(), "xm".to_string()],

@@ -107,7 +107,7 @@ fn write(path: &Path, text: &str) {
 }
 
 /// A command line whose last word is being typed, and the words that are offered.
-const TYPED: [(&str, &str); 13] = [
+const TYPED: [(&str, &str); 14] = [
     ("xen-migrate migrate ", "ALL mail peers visitor web"),
     ("xen-migrate migrate w", "web"),
     ("xen-migrate --toolstack xl migrate m", "mail"),
@@ -116,6 +116,7 @@ const TYPED: [(&str, &str); 13] = [
     ("xen-migrate status web ma", "mail"),
     ("xen-migrate ping ", "dom0-beta dom0-delta dom0-gamma"),
     ("xen-migrate setup dom0-g", "dom0-gamma"),
+    ("xen-migrate failover dom0-g", "dom0-gamma"),
     ("xen-migrate migrate --ignore m", "memory"),
     ("xen-migrate --toolstack ", "xl xm"),
     ("xen-migrate rec", "recover"),
