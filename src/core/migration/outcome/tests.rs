@@ -377,10 +377,11 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
             .iter()
             .any(|s| matches!(s.action, Action::Connect(_)))
     );
-    // After two remarks.
+    assert!(s.pending[0].english().contains("split brain"));
+    let advice = Vec::from_iter(s.advice.iter().map(text));
     assert!(
-        s.pending[0].english().contains("split brain")
-            && text(&s.advice[2]).ends_with("(on dom0-b): drbdadm disconnect r0")
+        advice.iter().any(|it| it.ends_with("--keep dom0-a")),
+        "{advice:?}"
     );
 }
 
