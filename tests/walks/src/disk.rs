@@ -206,12 +206,13 @@ fn add_from_an_image() {
     work.break_at_every_step();
 }
 
+// Each 256 MiB are a step on each host, so the disk grows only a little.
 #[test]
 fn grow() {
     let work = Work {
         before: &[],
-        command: "grow web --size 20G",
-        listed: "web web 20G dom0-alpha,dom0-beta ok",
+        command: "grow web --size 11G",
+        listed: "web web 11G dom0-alpha,dom0-beta ok",
     };
     work.break_at_every_step();
 }
@@ -220,8 +221,8 @@ fn grow() {
 fn grow_of_a_stopped_domu() {
     let work = Work {
         before: &["dom0-alpha$ xen-migrate stop web"],
-        command: "grow web --size 20G",
-        listed: "web web 20G dom0-alpha,dom0-beta ok",
+        command: "grow web --size 11G",
+        listed: "web web 11G dom0-alpha,dom0-beta ok",
     };
     work.break_at_every_step();
 }
