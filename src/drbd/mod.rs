@@ -439,15 +439,9 @@ impl PeerConnection<'_> {
         version: DrbdVersion,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        let words: &[&str] = match version {
-            DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
-            DrbdVersion::V84 | DrbdVersion::V9 => &["connect", "--discard-my-data"],
-        };
-        run_drbdadm(
-            system,
-            &[words, &[&self.connect_operand()]].concat(),
-            CHANGE_TIMEOUT,
-        )
+        let operand = self.connect_operand();
+        let words = [version.discard_words(), vec![operand.as_str()]].concat();
+        run_drbdadm(system, &words, CHANGE_TIMEOUT)
     }
 
     /// The operand with which `drbdadm connect` is told this connection.

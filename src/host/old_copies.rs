@@ -4,7 +4,7 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::inventory::{HostProblem, Inventory, UnfinishedDisk};
+use crate::core::inventory::{HostProblem, Inventory, UnfinishedDisk, unfinished_move};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::notes::AbandonedData;
@@ -91,8 +91,7 @@ pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
 /// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
 pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
     let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
-    let is_move = |job: &UnfinishedDisk| job.resource == *resource && job.leaving_site().is_some();
-    jobs.iter().any(is_move) && !exists(system, &presence_mark(resource))
+    unfinished_move(&jobs, resource).is_some() && !exists(system, &presence_mark(resource))
 }
 
 /// The problem of a host that knows of its old copies only until it reboots.

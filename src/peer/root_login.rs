@@ -3,9 +3,10 @@
 
 use crate::core::login::sshd::SshdSettings;
 use crate::core::words::names::HostName;
+use crate::peer::root_program::is_silence;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{host_keys, printable};
-use crate::system::{Call, Input, Output, System};
+use crate::system::{Call, CallError, Input, Output, System};
 use std::time::Duration;
 
 /// Prints root's home directory, and then the settings of sshd for this very connection.
@@ -78,6 +79,21 @@ impl<'a> RootLogin<'a> {
         let mut call = self.call_with(&options, command);
         call.stdin = Input::Bytes(input);
         call.with_time_limit(STEP_TIME_LIMIT)
+    }
+
+    /// Runs a call that asks nothing. If sshd refuses it and `may_ask`, a person gets one try to log
+    /// in, and the call is repeated.
+    pub(crate) fn run_first(
+        &mut self,
+        may_ask: bool,
+        call: impl Fn(&Self) -> Call,
+    ) -> Result<Output, CallError> {
+        let output = self.system.run(&call(self))?;
+        let is_refused = output.code() == Some(255) && !is_silence(&output);
+        if may_ask && is_refused && self.socket.is_none() && self.log_in_at_terminal() {
+            return self.system.run(&call(self));
+        }
+        Ok(output)
     }
 
     /// Logs in at the terminal, where ssh may ask for a password or about a host key. Later calls

@@ -49,15 +49,8 @@ pub(crate) fn first_step<'a>(
             PROGRAM.to_string(),
         ]),
     };
-    let mut may_ask = console.is_interactive();
     for program in programs {
-        let mut output = system.run(&step_call(&login, &program, step));
-        if may_ask && output.as_ref().is_ok_and(is_refused_login) {
-            may_ask = false;
-            if login.log_in_at_terminal() {
-                output = system.run(&step_call(&login, &program, step));
-            }
-        }
+        let output = login.run_first(console.is_interactive(), |it| step_call(it, &program, step));
         if let Ok(Output { stderr, .. }) = &output
             && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
         {
@@ -101,11 +94,6 @@ pub(crate) fn step_call_here<S: RootStep>(
 
 pub(crate) fn is_silence(output: &Output) -> bool {
     SshFailure::of(&output.stderr).is_some_and(|failure| failure.is_silence())
-}
-
-/// Whether an sshd has answered, and a person might get in by answering ssh's questions.
-fn is_refused_login(output: &Output) -> bool {
-    output.code() == Some(255) && !is_silence(output)
 }
 
 pub(crate) fn read_report<R: DeserializeOwned>(

@@ -37,6 +37,20 @@ pub enum DrbdVersion {
     V9,
 }
 
+impl DrbdVersion {
+    /// The words for drbdadm that pass an option on to the tool behind its verb.
+    pub(crate) fn with_option(self, verb: &'static str, option: &'static str) -> Vec<&'static str> {
+        match self {
+            DrbdVersion::V83 => vec!["--", option, verb],
+            DrbdVersion::V84 | DrbdVersion::V9 => vec![verb, option],
+        }
+    }
+
+    pub(crate) fn discard_words(self) -> Vec<&'static str> {
+        self.with_option("connect", "--discard-my-data")
+    }
+}
+
 /// The options that decide which host may be Primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Options {

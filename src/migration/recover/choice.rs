@@ -2,7 +2,7 @@
 
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::core::words::names::{DomuName, join, unique};
 use crate::host::context::Context;
 use crate::msg;
 
@@ -21,31 +21,23 @@ pub(crate) fn explain_together(
     }
     print_sides(context, &split);
     let standalone_count = all.iter().filter(|it| it.has_standalone_disk()).count();
-    for host in unique(split.iter().flat_map(|domu| possible_keepers(domu))) {
+    for host in unique(split.iter().flat_map(|domu| domu.possible_keepers())) {
         let mut names = Vec::new();
         for domu in split
             .iter()
-            .filter(|it| possible_keepers(it).contains(&host))
+            .filter(|it| it.possible_keepers().contains(&host))
         {
             names.push(domu.name.as_str());
         }
         if names.len() == standalone_count {
             names = vec!["ALL"];
         }
-        context.err(msg!("  {}", Advice::keep_data_of(&host, &join(names, " "))));
+        context.err(msg!("  {}", Advice::keep_data_of(host, &join(names, " "))));
     }
-    if split.iter().any(|domu| domu.current_host().is_some()) {
-        context.err(msg!("  To keep another side, shut the domU down first."));
+    if let Some(advice) = split.iter().find_map(|domu| domu.advice_for_other_side()) {
+        context.err(msg!("  {}", advice));
     }
     split.iter().map(|domu| domu.name.clone()).collect()
-}
-
-/// The side on which the domU runs, or else each that has written.
-fn possible_keepers(domu: &Domu<'_>) -> Vec<HostName> {
-    match domu.current_host() {
-        Some(there) => vec![there.host.clone()],
-        None => domu.writers().into_iter().cloned().collect(),
-    }
 }
 
 pub(super) fn print_sides(context: Context<'_>, domus: &[&Domu<'_>]) {

@@ -269,14 +269,10 @@ impl SplitRepair<'_> {
                 .iter()
                 .map(|it| DrbdStep::disconnect(&it.loser, &it.resource));
             self.perform(domu, &Vec::from_iter(steps))?;
-            let mut advice = vec![Advice::See("dmesg | grep drbd".to_string())];
-            advice.extend(
-                left.iter()
-                    .filter_map(|it| it.advice_if_refused(keeper, &ends)),
-            );
-            advice.push(self.again(domu));
-            let us = &self.fleet.here.host;
-            let advice = Vec::from_iter(advice.into_iter().map(|it| it.as_seen_from(us)));
+            let advice = [
+                Advice::See("dmesg | grep drbd".to_string()),
+                self.again(domu),
+            ];
             let what = msg!("DRBD {} has not connected.", left[0].resource);
             return Err(Failure::of_note(Exit::Failed, Note::new(what, advice)));
         }
@@ -363,15 +359,9 @@ impl SplitRepair<'_> {
         }
         let mut login =
             RootLogin::find_route(self.context.system, self.fleet.contact_name_of(host));
-        let is_that_host = |login: &RootLogin<'_>| {
-            let output = login.run_without_prompt("uname -n");
-            output.is_some_and(|it| it.stdout.lines().last() == Some(host.as_str()))
-        };
-        let is_in = is_that_host(&login)
-            || (self.context.console.is_interactive()
-                && login.log_in_at_terminal()
-                && is_that_host(&login));
-        if !is_in {
+        let may_ask = self.context.console.is_interactive();
+        let output = login.run_first(may_ask, |it| it.call_with_input("uname -n", Vec::new()));
+        if !output.is_ok_and(|it| it.stdout.lines().last() == Some(host.as_str())) {
             return Err(msg!("Root cannot log in to {} from here.", host));
         }
         self.logins.push((host.clone(), login));

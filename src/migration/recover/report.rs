@@ -194,8 +194,11 @@ pub(super) fn report_disconnected(
     us: &HostName,
     disconnected: &[ResourceProblem],
 ) -> Exit {
+    if disconnected.is_empty() {
+        return Exit::Done;
+    }
+    let jobs = disk_jobs::read_all::<UnfinishedDisk>(context.system);
     for split in disconnected {
-        let jobs = disk_jobs::read_all::<UnfinishedDisk>(context.system);
         if let Some(job) = unfinished_move(&jobs, &split.resource) {
             let Note { what, advice } = job.note();
             print_problem(context, &what, &advice);
@@ -206,11 +209,7 @@ pub(super) fn report_disconnected(
             context.err(msg!("  {}", context.advice(advice, us)));
         }
     }
-    if disconnected.is_empty() {
-        Exit::Done
-    } else {
-        Exit::Failed
-    }
+    Exit::Failed
 }
 
 /// Prints a problem on standard error, and its advice below it.

@@ -2,6 +2,7 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
+use crate::core::words::advice::Advice;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::core::words::size::describe_kib;
@@ -22,14 +23,41 @@ impl<'a> Domu<'a> {
         };
         let with_domain = self.hosts.iter().filter(|on| !on.domains.is_empty());
         self.has_standalone_disk()
-            && self.writers().len() > 1
+            && self.has_writers_apart()
             && self.disks().all(is_plain)
             && with_domain.count() < 2
             && !self.is_in_migration()
     }
 
+    /// Two connected hosts both count what a third has missed, and are one side.
+    fn has_writers_apart(&self) -> bool {
+        let writers = self.writers();
+        writers.iter().filter_map(|host| self.on(host)).any(|on| {
+            let mut lost = on.exclusive_disk_links().filter(|it| !it.is_connected());
+            lost.any(|link| {
+                writers
+                    .iter()
+                    .any(|it| *it != on.host && link.may_lead_to(it))
+            })
+        })
+    }
+
+    /// The side on which the domU runs, or else each that has written.
+    pub(crate) fn possible_keepers(&self) -> Vec<&'a HostName> {
+        match self.current_host() {
+            Some(there) => vec![there.host],
+            None => self.writers(),
+        }
+    }
+
+    /// Why only one side is offered, if that is so.
+    pub(crate) fn advice_for_other_side(&self) -> Option<Advice> {
+        self.current_host()
+            .map(|_| Advice::Do(msg!("To keep another side, shut the domU down first.")))
+    }
+
     /// The hosts that have written without a peer.
-    pub(crate) fn writers(&self) -> Vec<&'a HostName> {
+    fn writers(&self) -> Vec<&'a HostName> {
         let hosts = self.hosts.iter();
         let writers = hosts.filter(|on| on.kib_written_alone().is_some_and(|kib| kib > 0));
         writers.map(|on| on.host).collect()

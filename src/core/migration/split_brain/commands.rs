@@ -82,17 +82,14 @@ pub(in crate::core::migration) fn discard_commands(
     keeper: &str,
 ) -> Vec<String> {
     let name = &resource.replica.resource;
-    let discard = match version {
-        Some(DrbdVersion::V83) => format!("drbdadm -- --discard-my-data connect {name}"),
-        _ => format!(
-            "drbdadm connect --discard-my-data {}",
-            drbdadm_operand(resource, keeper)
-        ),
-    };
+    let discard = version
+        .unwrap_or(DrbdVersion::V84)
+        .discard_words()
+        .join(" ");
     let mut commands = vec![
         format!("drbdadm disconnect {name}"),
         format!("drbdadm secondary {name}"),
-        discard,
+        format!("drbdadm {discard} {}", drbdadm_operand(resource, keeper)),
     ];
     // `disconnect` has cut off the tiebreakers too. They have no data, so they can connect at once.
     for tiebreaker in resource.links().iter().filter(|link| link.is_diskless) {

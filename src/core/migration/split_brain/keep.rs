@@ -4,7 +4,7 @@
 //! The plan follows from what DRBD shows now, so an interrupted one is simply made again.
 
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
-use super::{are_unrelated, is_connected, is_either_standalone};
+use super::{are_unrelated, is_connected};
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -19,7 +19,7 @@ use crate::msg;
 pub(crate) struct Discard {
     pub resource: ResourceName,
     pub loser: HostName,
-    /// `None`: unknown.
+    /// `None`: unknown, as between unrelated data.
     pub written_kib: Option<u64>,
 }
 
@@ -76,21 +76,36 @@ impl DrbdStep {
             )
         }
     }
+}
 
-    fn discard(
-        end: &DomuSnapshot,
-        resource: &ResourceSnapshot,
-        peer: &Peer,
-        _: &ConnectPermit,
-    ) -> DrbdStep {
-        let operand = resource.configured.connect_operand(peer);
-        match end.drbd_version {
-            Some(DrbdVersion::V83) => {
-                DrbdStep::new(&end.host, &["--", "--discard-my-data", "connect", &operand])
-            }
-            _ => DrbdStep::new(&end.host, &["connect", "--discard-my-data", &operand]),
-        }
+/// The steps with which a loser leaves all its peers, and the one with which it then takes the data
+/// of the keeper.
+fn steps_of_loser(
+    loser: &DomuSnapshot,
+    lost: &ResourceSnapshot,
+    kept: &ResourceSnapshot,
+    towards_keeper: &Peer,
+    _: &ConnectPermit,
+) -> (Vec<DrbdStep>, DrbdStep) {
+    let version = loser.drbd_version.unwrap_or(DrbdVersion::V84);
+    let step =
+        |verb: &[&str], operand: &str| DrbdStep::new(&loser.host, &[verb, &[operand]].concat());
+    let resource = &lost.replica.resource;
+    let name = resource.as_str();
+    let mut leave = Vec::new();
+    // DRBD refuses this while the disk is in use, and nothing has been changed by then.
+    if lost.replica.role != Role::Secondary {
+        leave.push(step(&["secondary"], name));
     }
+    // DRBD heeds no discard between unrelated data, but fills a disk with new metadata.
+    if are_unrelated(kept, lost) {
+        leave.push(step(&["down"], name));
+        leave.push(step(&version.with_option("create-md", "--force"), name));
+        return (leave, step(&["up"], name));
+    }
+    leave.push(DrbdStep::disconnect(&loser.host, resource));
+    let operand = lost.configured.connect_operand(towards_keeper);
+    (leave, step(&version.discard_words(), &operand))
 }
 
 impl Discard {
@@ -99,20 +114,6 @@ impl Discard {
         let loser = ends.iter().find(|end| end.host == self.loser);
         let resource = loser.and_then(|end| end.replica(&self.resource));
         resource.is_some_and(|resource| is_connected(resource, keeper))
-    }
-
-    /// For a discard that DRBD has turned down. An end that merely cannot reach the other does not
-    /// become StandAlone.
-    pub(crate) fn advice_if_refused(
-        &self,
-        keeper: &HostName,
-        ends: &[DomuSnapshot],
-    ) -> Option<Advice> {
-        let name = &self.resource;
-        let end_on = |host: &HostName| ends.iter().find(|end| end.host.same_host(host));
-        let is_refused = is_either_standalone(name, end_on(keeper)?, end_on(&self.loser)?);
-        let anew = format!("drbdadm down {name} && drbdadm create-md {name} && drbdadm up {name}");
-        is_refused.then(|| Advice::If(msg!("DRBD has logged unrelated data"), anew).on(&self.loser))
     }
 }
 
@@ -123,7 +124,7 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
     let mut connects = Vec::new();
     for kept in &keeper.replicas {
         let name = &kept.replica.resource;
-        check_all_have_answered(keeper, kept, ends)?;
+        check_all_have_answered(keeper, name, ends)?;
         for loser in ends.iter().filter(|end| is_loser(keeper, kept, end)) {
             let (lost, towards_keeper, towards_loser) = check_replicas(keeper, kept, loser)?;
             let loser_end = LinkEnd::of(loser, name, &keeper.host).with_policies_of(kept);
@@ -133,14 +134,10 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
                     Note::new(refusal.message(), [refusal.advice_to_remove_policies()])
                 })?;
 
-            // DRBD refuses this while the disk is in use, and nothing has been changed by then.
-            if lost.replica.role != Role::Secondary {
-                plan.steps
-                    .push(DrbdStep::new(&loser.host, &["secondary", name.as_str()]));
-            }
             // All losers leave first. Together they could have a quorum, which beats a discard.
-            plan.steps.push(DrbdStep::disconnect(&loser.host, name));
-            connects.push(DrbdStep::discard(loser, lost, towards_keeper, &permit));
+            let (leave, join) = steps_of_loser(loser, lost, kept, towards_keeper, &permit);
+            plan.steps.extend(leave);
+            connects.push(join);
             connects.push(DrbdStep::connect(
                 &keeper.host,
                 kept,
@@ -148,10 +145,11 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
                 &permit,
             ));
             plan.warnings.extend(warning(kept, lost, &loser.host));
+            let written = lost.kib_written_without(&keeper.host);
             plan.discards.push(Discard {
                 resource: name.clone(),
                 loser: loser.host.clone(),
-                written_kib: lost.kib_written_without(&keeper.host),
+                written_kib: written.filter(|_| !are_unrelated(kept, lost)),
             });
         }
     }
@@ -236,22 +234,23 @@ fn check_is_not_shared(ends: &[DomuSnapshot]) -> Result<(), Note> {
     Ok(())
 }
 
-/// A host that was not seen may be running the domU, or have the data that is wanted.
+/// A host that was not seen may have the data that is wanted. If it is Primary, it may be running the
+/// domU on a loser's disk, even if it has none itself or the keeper takes it for dead.
 fn check_all_have_answered(
     keeper: &DomuSnapshot,
-    kept: &ResourceSnapshot,
+    name: &ResourceName,
     ends: &[DomuSnapshot],
 ) -> Result<(), Note> {
-    for link in kept.links().iter().filter(|link| !link.is_diskless) {
-        let has_answered = ends
-            .iter()
-            .any(|it| it.host != keeper.host && link.may_lead_to(&it.host));
-        let is_dead = keeper
-            .dead_hosts
-            .iter()
-            .any(|dead| link.leads_to(&dead.host));
-        if !has_answered && !is_dead {
-            return Err(see_status(msg!("{} has not answered", link.display_name())));
+    for end in ends {
+        for link in end.replica(name).map_or(Vec::new(), |it| it.links()) {
+            let has_answered = ends
+                .iter()
+                .any(|it| it.host != end.host && link.may_lead_to(&it.host));
+            let is_dead = keeper.dead_hosts.iter().any(|it| link.leads_to(&it.host));
+            let may_have_data = end.host == keeper.host && !link.is_diskless && !is_dead;
+            if !has_answered && (may_have_data || link.is_primary()) {
+                return Err(see_status(msg!("{} has not answered", link.display_name())));
+            }
         }
     }
     Ok(())
