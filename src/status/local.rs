@@ -47,7 +47,7 @@ pub(super) fn run(
         report.add_problems(&domu.problems_in_order(), reader);
     }
     let with_lost_peers = shows_all_domus
-        .then(|| lost_peers::ask(system, &status.fleet, &domus))
+        .then(|| lost_peers::ask(system, &status, &domus))
         .flatten();
     let of_lost_peers = match &with_lost_peers {
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),

@@ -6,13 +6,15 @@ use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, Fleet, Verdict};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
-use crate::fleet::{FleetRequest, WithoutKey, ask_transitively};
+use crate::fleet::{FleetRequest, LocalStatus, WithoutKey, ask_transitively, own_inventory};
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
+use std::slice;
 
 /// This host, and the answers of the lost peers that may have other guests than the `listed` ones.
-pub(super) fn ask(system: &dyn System, local: &Fleet, listed: &[Domu<'_>]) -> Option<Fleet> {
+pub(super) fn ask(system: &dyn System, status: &LocalStatus, listed: &[Domu<'_>]) -> Option<Fleet> {
+    let local = &status.fleet;
     let disks = listed.iter().flat_map(|domu| domu.here().exclusive_disks());
     let accounted_for: HashSet<_> = disks.map(DiskOnHost::name).collect();
     let hosts = local.lost_peers(|name| !accounted_for.contains(name));
@@ -21,7 +23,11 @@ pub(super) fn ask(system: &dyn System, local: &Fleet, listed: &[Domu<'_>]) -> Op
     }
     let request = FleetRequest::about(&local.here, &[], WithoutKey::AskNobody);
     let answers = ask_transitively(system, &local.here, hosts, &request, |_| Vec::new());
-    Some(Fleet::new(local.here.clone(), answers))
+    let mut fleet = Fleet::new(local.here.clone(), answers);
+    if !fleet.have_all_answered() {
+        own_inventory::add_failover_refusals(system, &status.host_state, &mut fleet.here);
+    }
+    Some(fleet)
 }
 
 /// Adds their guests and the silent peers to the report. Returns the guests for the table.
@@ -47,10 +53,17 @@ pub(super) fn add_to_report<'a>(
             let names = join(&without_config, ", ");
             advice.push(Advice::Do(msg!("These were running there: {}", names)));
         }
-        if can_start_one && fleet.may_be_dead(host) && !fleet.here.has_declared_dead(host) {
+        let needs_failover =
+            can_start_one && fleet.may_be_dead(host) && !fleet.here.has_declared_dead(host);
+        // Only all hosts together show what helps a guest that cannot start here.
+        if needs_failover
+            && fleet
+                .domus_left_down(&guests, slice::from_ref(host))
+                .is_empty()
+        {
             advice.push(Advice::failover_all_if_dead(host));
         }
-        if !advice.is_empty() {
+        if needs_failover || !advice.is_empty() {
             advice.push(OwnCommand::StatusOfFleet.as_see());
             report.add_missing_host(host, Note::new(no_answer.describe(), advice));
         }

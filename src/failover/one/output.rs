@@ -132,13 +132,19 @@ pub(super) fn name_others_still_down(
     if down.is_empty() {
         return;
     }
-    let text = msg!("Still down: {}", join(down, ", "));
-    let command = failover_all_command(&Job {
-        work: Work::AllInFleet,
-        dead: lost,
-        ..job.clone()
-    });
-    let advice = Advice::If(msg!("they should run"), command);
+    let text = msg!("Still down: {}", join(&down, ", "));
+    let except = fleet.domus_left_down(&domus, &lost);
+    let advice = if down.iter().all(|domu| except.contains(domu)) {
+        OwnCommand::StatusOfFleet.as_see()
+    } else {
+        let command = failover_all_command(&Job {
+            work: Work::AllInFleet,
+            dead: lost,
+            except,
+            ..job.clone()
+        });
+        Advice::If(msg!("they should run"), command)
+    };
     context
         .console
         .print_with_advice(To::Warning, &text, &[advice], 2);

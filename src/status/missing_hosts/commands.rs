@@ -1,45 +1,66 @@
 //! Chooses the `failover` commands to advise for the orphans of a dead host.
 //!
 //! `failover HOST` starts them all, and asks about old data. It is advised only if it would start
-//! a domU, end a stall, or spare later starts a wait. Otherwise the obstacle comes first.
+//! a domU, end a stall, or with no domU down spare later starts a wait. Otherwise the obstacle comes
+//! first. The command excepts the domUs that it is known to leave down.
 
 use super::MissingHosts;
 use crate::core::fleet::{Orphan, Orphans};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, has_host, join, unique};
+use crate::core::words::names::{DomuName, HostName, has_host, join, unique};
 use crate::msg;
 use std::slice;
 
 impl MissingHosts<'_> {
-    /// `lacks_config`: a domU was running there of which no survivor has a config.
+    /// `without_config` were running there, and no survivor has a config of them.
     pub(super) fn failover_commands(
         &self,
         dead: &HostName,
         orphans: &Orphans,
-        lacks_config: bool,
+        without_config: &[DomuName],
     ) -> Vec<Advice> {
-        let mut to_start: Vec<&Orphan> = orphans.to_start.iter().collect();
-        to_start.retain(|orphan| orphan.start_on.is_some());
+        let (mut to_start, without_host): (Vec<&Orphan>, Vec<&Orphan>) = orphans
+            .to_start
+            .iter()
+            .partition(|it| it.start_on.is_some());
+        let left_down = self.left_down(slice::from_ref(dead));
+        to_start.retain(|orphan| !left_down.contains(&orphan.domu));
         if !to_start.is_empty() {
             return self.commands_that_start(dead, &to_start);
         }
-        // The first failover makes the missing copies of configs, if it can. For a domU that may
-        // have been stopped on purpose, it prints the command.
-        if (lacks_config && self.is_undeclared(dead)) || !orphans.maybe_kept_off.is_empty() {
+        // For a domU that may have been stopped on purpose, the failover prints the command.
+        let may_get_config = without_config
+            .iter()
+            .any(|it| self.fleet.may_get_config(it));
+        if (may_get_config && self.is_undeclared(dead)) || !orphans.maybe_kept_off.is_empty() {
             return vec![self.failover_all(dead)];
         }
         let mut advice = commands_for_stopped_at_home(dead, orphans);
-        advice.extend(self.advice_for_next_starts(dead));
-        let is_any_down = lacks_config || orphans.down_domu_count() > orphans.to_start.len();
+        let down_count = orphans.down_domu_count() + without_config.len();
+        if down_count == 0 || !self.fleet.domus_stalled_by(dead).is_empty() {
+            advice.extend(self.advice_for_next_starts(dead));
+        }
+        let takes_old_data = false;
         if advice.is_empty()
-            && is_any_down
-            && let Advice::If(is_dead, command) = self.failover_all(dead)
+            && down_count > without_host.len()
+            && let Advice::If(is_dead, command) = self.whole_failover(dead, &[], takes_old_data)
         {
             let condition = msg!("{}, and {}", is_dead, msg!("that is resolved"));
             advice.push(Advice::If(condition, command));
         }
         advice
+    }
+
+    /// The domUs that a failover for these hosts does not start, which includes Pacemaker's.
+    fn left_down(&self, dead: &[HostName]) -> Vec<DomuName> {
+        let domus = self.domus.iter().filter(|domu| domu.is_orphan(dead));
+        let (clustered, others): (Vec<_>, Vec<_>) = domus
+            .cloned()
+            .partition(|domu| self.cluster_domus.contains(&domu.name));
+        let mut left = self.fleet.domus_left_down(&others, dead);
+        left.extend(Orphans::of(&clustered, dead).down_domus().cloned());
+        left
     }
 
     /// One command, unless only some of the orphans need the death of a further host.
@@ -81,14 +102,33 @@ impl MissingHosts<'_> {
         self.failover_with(dead, &[], takes_old_data)
     }
 
-    /// The failover that calls the `silent` hosts dead as well. An earlier death is named again,
-    /// because that host may have come back where no survivor could see it.
+    /// The failover that calls the `silent` hosts dead as well, and starts what it can.
     fn failover_with(&self, dead: &HostName, silent: &[HostName], takes_old_data: bool) -> Advice {
         let newly_dead = [slice::from_ref(dead), silent].concat();
+        let all_dead = [self.dead_already(&newly_dead), newly_dead].concat();
+        let mut advice = self.whole_failover(dead, silent, takes_old_data);
+        if let Advice::If(_, command) = &mut advice {
+            for domu in self.left_down(&all_dead) {
+                *command += &format!(" --except {domu}");
+            }
+        }
+        advice
+    }
+
+    /// An earlier death is named again, because that host may have come back where no survivor
+    /// could see it.
+    fn dead_already(&self, newly_dead: &[HostName]) -> Vec<HostName> {
         let inventories = self.fleet.inventories();
         let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
-        let mut dead_already = unique(declared.map(|declared| declared.host.clone()));
-        dead_already.retain(|host| !has_host(&newly_dead, host) && self.fleet.may_be_dead(host));
+        let mut hosts = unique(declared.map(|declared| declared.host.clone()));
+        hosts.retain(|host| !has_host(newly_dead, host) && self.fleet.may_be_dead(host));
+        hosts
+    }
+
+    /// Like `failover_with`, for all domUs.
+    fn whole_failover(&self, dead: &HostName, silent: &[HostName], takes_old_data: bool) -> Advice {
+        let newly_dead = [slice::from_ref(dead), silent].concat();
+        let dead_already = self.dead_already(&newly_dead);
         let others = [silent, &dead_already[..]].concat();
         if others.is_empty() && !takes_old_data && self.may_switch_off(dead) {
             return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));

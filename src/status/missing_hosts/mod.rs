@@ -142,11 +142,9 @@ impl<'a> MissingHosts<'a> {
             .filter(|domu| !self.cluster_domus.contains(&domu.name));
         let dead = std::slice::from_ref(dead);
         let mut orphans = Orphans::of(domus.clone(), dead);
-        let limits = PlanLimits {
-            accepts_old_data: true,
-            tried: &[],
-        };
-        let plan = self.fleet.plan_failover(domus, dead, limits);
+        let plan = self
+            .fleet
+            .plan_failover(domus, dead, PlanLimits::WITH_OLD_DATA);
         for orphan in &mut orphans.to_start {
             if let Some(host) = plan.host_of(&orphan.domu) {
                 orphan.start_on = Some(host.clone());
@@ -167,10 +165,16 @@ impl<'a> MissingHosts<'a> {
         advice.extend(self.what_pacemaker_starts(dead));
         advice.extend(self.where_they_can_start(&orphans.to_start, &plan));
         advice.extend(why_some_are_skipped(dead, &orphans));
-        let without_config = self.what_has_no_config(dead);
-        let lacks_config = without_config.is_some();
-        advice.extend(without_config);
-        advice.extend(self.failover_commands(dead, &orphans, lacks_config));
+        let without_config = self
+            .fleet
+            .wanted_domus_without_config(std::slice::from_ref(dead));
+        if !without_config.is_empty() {
+            advice.push(Advice::Do(msg!(
+                "These were running there, and no host that answers has their config and disks: {}",
+                join(&without_config, ", ")
+            )));
+        }
+        advice.extend(self.failover_commands(dead, &orphans, &without_config));
         // A command for this host needs no "(on HOST)".
         advice
             .iter()
@@ -186,21 +190,6 @@ impl<'a> MissingHosts<'a> {
         };
         let mut problems = domu.problems().into_iter();
         domu.is_taken_over() && problems.any(|found| found.problem == Problem::Stopped)
-    }
-
-    /// Names the domUs that were running on the dead host by its list, and of which no host that
-    /// answers has a config, if there are any.
-    fn what_has_no_config(&self, dead: &HostName) -> Option<Advice> {
-        let without_config = self
-            .fleet
-            .wanted_domus_without_config(std::slice::from_ref(dead));
-        if without_config.is_empty() {
-            return None;
-        }
-        Some(Advice::Do(msg!(
-            "These were running there, and no host that answers has their config and disks: {}",
-            join(without_config, ", ")
-        )))
     }
 
     /// Names the domUs that may be on the dead host and are left to Pacemaker, if there are any.

@@ -24,6 +24,14 @@ pub(crate) struct PlanLimits<'a> {
     pub tried: &'a [(DomuName, HostName)],
 }
 
+impl PlanLimits<'_> {
+    /// For advice, which leaves the question about old data to the failover.
+    pub(crate) const WITH_OLD_DATA: PlanLimits<'static> = PlanLimits {
+        accepts_old_data: true,
+        tried: &[],
+    };
+}
+
 impl Fleet {
     /// The plan for those of `domus` that the dead hosts leave down.
     pub(crate) fn plan_failover<'a: 'd, 'd>(
@@ -44,6 +52,33 @@ impl Fleet {
             requests.extend(domu.room_request(hosts, unknown_mib));
         }
         RoomPlan::new(requests, &self.free_memory())
+    }
+
+    /// Those of `domus` that are down, and that a failover is known not to start. Advice excepts
+    /// them, so that it promises only what the command will do.
+    pub(crate) fn domus_left_down(&self, domus: &[Domu<'_>], dead: &[HostName]) -> Vec<DomuName> {
+        let orphans = Orphans::of(domus, dead);
+        let plan = self.plan_failover(domus, dead, PlanLimits::WITH_OLD_DATA);
+        let skipped = orphans.skipped.iter();
+        let refused = skipped.filter(|(_, why)| why.may_have_been_running());
+        let without_host = orphans.to_start.iter().filter(|it| it.start_on.is_none());
+        let mut left = Vec::from_iter(refused.map(|(orphan, _)| &orphan.domu));
+        left.extend(without_host.map(|orphan| &orphan.domu));
+        left.extend(orphans.maybe_running_elsewhere.iter().map(|(domu, _)| domu));
+        left.extend(plan.without_room.iter().map(|request| &request.domu));
+        left.retain(|domu| plan.host_of(domu).is_none() && !self.may_get_config(domu));
+        left.into_iter().cloned().collect()
+    }
+
+    /// Whether a survivor has the domU in a list, and no config. A failover then makes a copy.
+    pub(crate) fn may_get_config(&self, domu: &DomuName) -> bool {
+        self.inventories().iter().any(|it| {
+            let mut lists = it.received_lists.values();
+            // Only the capacity has a config with an error.
+            let has_file = it.config(domu).is_some()
+                || it.capacity.iter().any(|it| it.configs.contains_key(domu));
+            !has_file && lists.any(|list| list.current_record(domu).is_some())
+        })
     }
 
     /// The plan for domUs that are down because of failed disks. It leaves out those that have no
@@ -106,13 +141,15 @@ impl<'a> Domu<'a> {
             && !self.is_kept_off()
     }
 
-    /// Whether `host` has got writes that the failed disks of `failed` lack. If not, the domU may
-    /// have gone on there without `host`, and DRBD cannot compare the two.
+    /// Whether `host` has got writes that `failed` lacks, on each disk that has failed there. If
+    /// not, the domU may have gone on there without `host`, and DRBD cannot compare the two.
     pub(crate) fn has_written_past(&self, failed: &HostName, host: &HostName) -> bool {
-        let disks = self.on(host).into_iter().flat_map(|on| &on.disks);
-        let mut links = disks.flat_map(|disk| &disk.links);
-        links.any(|link| {
-            link.may_lead_to(failed) && link.peer.is_some_and(|peer| peer.out_of_sync_kib() > 0)
+        let disks = self.on(failed).into_iter().flat_map(|on| &on.disks);
+        disks.filter(|disk| disk.has_failed()).all(|lost| {
+            let good = self.on(host).and_then(|on| on.disk(lost.name()));
+            good.into_iter().flat_map(|disk| &disk.links).any(|link| {
+                link.may_lead_to(failed) && link.peer.is_some_and(|it| it.out_of_sync_kib() > 0)
+            })
         })
     }
 
