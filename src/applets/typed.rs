@@ -33,10 +33,9 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
 fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     // The argument of `selected_domus` is what `ALL` stands for. Only named domUs are wanted here.
     Some(match verb {
-        XenMigrateVerb::Migrate(args) if !args.which.json => (
-            CommandIntent::NeedsRunningDomain,
-            args.which.selected_domus([]),
-        ),
+        XenMigrateVerb::Migrate(args) if !args.which.json => {
+            (CommandIntent::Migrate, args.which.selected_domus([]))
+        }
         XenMigrateVerb::Reverse(args) if !args.which.json => {
             (CommandIntent::Reverse, args.which.selected_domus([]))
         }

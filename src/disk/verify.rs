@@ -4,8 +4,9 @@ use super::fill;
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
+use crate::core::disk::checks::check_nothing_differs;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
-use crate::core::disk::survey::{HostDisks, Survey};
+use crate::core::disk::survey::HostDisks;
 use crate::core::drbd::layout::Site;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
@@ -63,23 +64,7 @@ pub(super) fn settle(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<
     do_tasks(hosts, job, &tasks)?;
     hosts.survey.run_notes.presumed_verifies.remove(&job.id);
     hosts.refresh(&job.hosts(), false)?;
-    check_nothing_differs(job, &hosts.survey)
-}
-
-pub(super) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> CommandResult<()> {
-    let resource = &job.resource;
-    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
-    let mut peers = hosts
-        .filter_map(|it| it.replica(resource))
-        .flat_map(|it| &it.peers);
-    if matches!(job.work, DiskWork::Grow(_)) && peers.any(|peer| peer.differing_kib() > 0) {
-        let text = msg!("The replicas of {} differ.", resource);
-        let hint = msg!("That may be the new space, if DRBD has added it at a reconnect.");
-        return Err(
-            failed(msg!("{}\n{}", text, hint)).with_advice(OwnCommand::StatusOfFleet.as_see())
-        );
-    }
-    Ok(())
+    check_nothing_differs(job, &hosts.survey).map_err(as_failure)
 }
 
 /// Compares one replica with all others, and waits for the end.
@@ -103,7 +88,7 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
     if !is_under_way {
         // DRBD 8.4 can grow at a connect on only one host, which marks the new space. A verify
         // would break the connection when it gets there.
-        check_nothing_differs(job, &hosts.survey)?;
+        check_nothing_differs(job, &hosts.survey).map_err(as_failure)?;
         do_tasks(hosts, job, &[(site.host.clone(), DiskStep::Verify)]).map_err(cannot_compare)?;
     }
     context.out(msg!("Comparing the replicas of {} ...", resource));

@@ -5,6 +5,7 @@ use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::serve::DiskOrder;
 use super::{output, refused, unchanged, verify};
+use crate::core::disk::checks::{check_can_go_on, check_nothing_differs};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
 use crate::core::disk::{cancel, next_step};
@@ -12,7 +13,7 @@ use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, has_host};
+use crate::core::words::names::{HostName, has_host, unique};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
@@ -31,7 +32,7 @@ const LONGEST_IDLE_LOGIN: Duration = Duration::from_secs(600);
 /// How often the same steps are tried if they succeed without an effect.
 const MAX_ATTEMPTS: usize = 3;
 
-/// Finds a wrong address or a firewall before any replica is given up.
+/// Finds a wrong address or a firewall before any replica is made or given up.
 pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     for PlannedJob { job, .. } in &plan.jobs {
         // Where DRBD is up, it listens at that port itself.
@@ -40,7 +41,7 @@ pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Command
             let host = hosts.survey.find(&site.host);
             host.is_some_and(|it| it.replica(&job.resource).is_none())
         });
-        if new_sites.is_empty() || matches!(job.work, DiskWork::Rebuild(_)) {
+        if new_sites.is_empty() {
             continue;
         }
         for site in hosts.survey.needed_sites(job) {
@@ -62,10 +63,11 @@ pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Command
 fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     let context = hosts.context;
     let began = context.system.clock();
-    while let Err(mut obstacle) = next_step(job, &hosts.survey) {
+    while let Err(mut obstacle) = check_can_go_on(job, &hosts.survey) {
         if context.system.clock() > began + OBSTACLE_LIMIT {
             obstacle.advice.push(OwnCommand::StatusOfFleet.as_see());
             obstacle.advice.extend(cancel::advice(job, &hosts.survey));
+            obstacle.advice = unique(obstacle.advice);
             return Err(Failure::of_note(Exit::Refused, obstacle));
         }
         fail_if_interrupted(context)?;
@@ -197,7 +199,8 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         done.push(tasks);
     }
     if is_resumed {
-        verify::check_nothing_differs(job, &hosts.survey)?;
+        check_nothing_differs(job, &hosts.survey)
+            .map_err(|it| Failure::of_note(Exit::Failed, it))?;
     }
 
     let has_old_host_left = job

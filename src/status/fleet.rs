@@ -15,7 +15,7 @@ use crate::core::words::diagnostic::Severity;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host, join};
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::witness::ask_witnesses_for_guests;
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
@@ -194,9 +194,7 @@ fn may_be_retired(fleet: &Fleet, listed: &[Domu<'_>], host: &HostName) -> bool {
     let distant = fleet.here.remembered.distant_members(&fleet.here.host);
     let mut inventories = fleet.inventories().into_iter();
     let down = fleet.unlisted_down_guests(listed, |it| it.same_host(host));
-    distant.contains(host)
-        && !inventories.any(|it| has_host(&it.hosts_of_disk_jobs(), host))
-        && down.is_empty()
+    distant.contains(host) && !inventories.any(|it| it.has_job_with(host)) && down.is_empty()
 }
 
 /// For a domU that no answer has, while some answers are missing.
@@ -261,8 +259,9 @@ pub(super) fn problems<'a>(
             report.add(host, note);
         }
         let lost_entries = fleet.lost_entries_problem(inventory);
+        let comes_first = |domu: &DomuName| fleet.domu(domu).holds_up_disk_jobs();
         // The host of an old copy knows best what is on it.
-        let own = inventory.problems_among(&fleet.inventories(), |record| {
+        let own = inventory.problems_among(&fleet.inventories(), comes_first, |record| {
             let there = fleet
                 .inventory_of(&record.host)
                 .filter(|it| is_selected(&it.host, only));

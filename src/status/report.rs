@@ -147,9 +147,8 @@ impl ProblemReport {
         problem: &HostProblem,
         reader: &HostName,
     ) {
-        let fix = problem
-            .advice()
-            .map(|fix| fix.on(host).as_seen_from(reader));
+        let advice = problem.all_advice(host).into_iter();
+        let fix = advice.map(|fix| fix.on(host).as_seen_from(reader));
         let severity = if problem.is_critical {
             Severity::Critical
         } else {

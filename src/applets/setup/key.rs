@@ -3,7 +3,7 @@
 
 use crate::applets::rename;
 use crate::core::words::advice::Advice;
-use crate::core::words::exit::{Failure, failed};
+use crate::core::words::exit::{Exit, Failure, failed};
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
@@ -96,7 +96,7 @@ fn create_key(
     if system.read(Path::new(public_path)).is_ok() {
         let text = msg!("{} has no private half ({})", public_path, path);
         let move_away = format!("mv {public_path} {public_path}.old");
-        return Err(failed(text)
+        return Err(Failure::new(Exit::Refused, text)
             .with_advice(Advice::If(msg!("that is lost"), move_away))
             .with_advice(Advice::Do(msg!("Then try again."))));
     }

@@ -1,15 +1,18 @@
-//! What every new job must pass, whatever its work.
+//! What every job must pass before it begins or goes on, whatever its work.
 
 use super::cancel;
-use super::job::DiskJob;
+use super::job::{DiskJob, DiskWork};
+use super::new_replica::check_source;
 use super::next_step;
 use super::plan::check_hosts_answer;
 use super::relocate::{needs_consent, with_valid_consent};
 use super::survey::{HostDisks, Survey};
+use crate::core::drbd::Replica;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::terms::ALGORITHMS;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::names::HostName;
 use crate::msg;
 
@@ -145,6 +148,32 @@ pub(crate) fn clashing_job<'a>(
     others.find(|it| it.resource != job.resource && it.site(host).is_some_and(clashes))
 }
 
+/// Checks that a saved job has a next step, and that nothing is known to stop it after that one.
+pub(crate) fn check_can_go_on(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    next_step(job, survey)?;
+    match job.work {
+        DiskWork::Move(_) => check_source(job, survey, Replica::may_be_newest),
+        // A comparison that is under way is seen to its end.
+        _ if survey.is_verifying(job) => Ok(()),
+        _ => check_nothing_differs(job, survey),
+    }
+}
+
+pub(crate) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    let resource = &job.resource;
+    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
+    let mut peers = hosts
+        .filter_map(|it| it.replica(resource))
+        .flat_map(|it| &it.peers);
+    if matches!(job.work, DiskWork::Grow(_)) && peers.any(|peer| peer.differing_kib() > 0) {
+        let text = msg!("The replicas of {} differ.", resource);
+        let hint = msg!("That may be the new space, if DRBD has added it at a reconnect.");
+        let see = OwnCommand::StatusOfFleet.as_see();
+        return Err(Note::new(msg!("{}\n{}", text, hint), [see]));
+    }
+    Ok(())
+}
+
 pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
     let finish = Advice::Fix(job.command.clone());
     if check_hosts_answer(job, survey).is_err() {
@@ -155,7 +184,7 @@ pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
         Some(old) if needs_consent(&job, &old.host, survey) => {
             Advice::accept_old_data(&job.command, &old.host)
         }
-        _ if next_step(&job, survey).is_err() => finish.when(msg!("it can go on")),
+        _ if check_can_go_on(&job, survey).is_err() => finish.when(msg!("it can go on")),
         _ => finish,
     }
 }

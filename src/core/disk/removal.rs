@@ -79,6 +79,11 @@ impl Removal {
         let mut steps = Vec::new();
         if is_defined && host.in_kernel.names.contains(resource.as_str()) {
             steps.push(DiskStep::Leave(None));
+        } else if let Some(open) = volumes
+            .iter()
+            .find(|name| host.volume(name).is_some_and(|it| it.is_open))
+        {
+            return Err(msg!("The volume {} on {} is already in use.", open, host.host).into());
         }
         steps.extend(volumes.into_iter().map(DiskStep::LeaveBehind));
         if let Some(layout) = layout {

@@ -349,6 +349,13 @@ impl Replica {
         Some(written)
     }
 
+    /// Whether this host or a connected one is without a disk that it should have.
+    pub(crate) fn lacks_a_disk_somewhere(&self) -> bool {
+        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
+        self.volumes.iter().any(|it| it.disk.is_lost())
+            || of_peers.any(|it| !it.client && it.disk.is_lost())
+    }
+
     /// Whether any peer is shown as Primary.
     pub(crate) fn peer_is_primary(&self) -> bool {
         self.peers.iter().any(|p| p.role == Role::Primary)

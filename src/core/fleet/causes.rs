@@ -36,7 +36,8 @@ pub(crate) struct CausedProblem {
 impl DomuProblem {
     pub(crate) fn cause(&self) -> Option<(Cause, Option<ResourceName>)> {
         // The usual fix is not safe for this domU, or not yet due.
-        if self.is_deferred || self.would_bridge_a_split || self.connect_refusal.is_some() {
+        if self.deferred_to.is_some() || self.would_bridge_a_split || self.connect_refusal.is_some()
+        {
             return None;
         }
         let host = self.host.clone();

@@ -1,8 +1,9 @@
-//! The problem of a host whose own disk has failed, while the domU on it is another host's.
+//! The problem of a host whose own disk has failed, while the domU on it is another host's, or
+//! there is none.
 
 use super::on_host::DiskOnHost;
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::words::advice::Advice;
 use crate::msg;
 
@@ -24,8 +25,13 @@ pub(crate) fn failed_disk_problem(
     } else {
         msg!("its disk of DRBD {} has failed", disk.name())
     };
+    let kind = if is_safe && !replica.has_late_disk {
+        ProblemKind::FailedDisk
+    } else {
+        ProblemKind::Other
+    };
     Some(HostProblem {
         resource: Some(disk.name().clone()),
-        ..HostProblem::new(what, advice)
+        ..HostProblem::of_kind(kind, what, advice)
     })
 }

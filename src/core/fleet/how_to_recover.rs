@@ -52,6 +52,15 @@ impl Domu<'_> {
     /// What `status` advises if this problem of one host takes a `recover`.
     pub(super) fn how_to_recover(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Vec<Advice> {
         let (name, partner) = (&self.name, on.lost_partner());
+        // A plain `recover` could only ask for the choice.
+        if *problem == Problem::StandAlone
+            && self.needs_choice_of_side()
+            && !self.has_unfinished_disk_job()
+        {
+            let keepers = self.possible_keepers().into_iter();
+            let keep = keepers.map(|host| Advice::keep_data_of(host, name.as_str()));
+            return keep.chain(self.advice_for_other_side()).collect();
+        }
         // The domU runs here, and the cleanup fails without the other host.
         if let Problem::Interrupted(host, _) = problem
             && partner.is_none()

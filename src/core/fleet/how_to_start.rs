@@ -149,6 +149,12 @@ impl DomuOnHost<'_> {
 impl DomuSnapshot {
     /// How the domU gets started on the host of this snapshot, for a reader on any host.
     pub(crate) fn how_to_start(&self) -> Advice {
-        DomuOnHost::of(self).how_to_start(&self.domu).on(&self.host)
+        let on = DomuOnHost::of(self);
+        let start = on.how_to_start(&self.domu).on(&self.host);
+        if on.absent_hosts_not_declared_dead().is_empty() {
+            return start;
+        }
+        // Only the start asks those hosts, and may then be refused.
+        start.when(msg!("{} should run", self.domu))
     }
 }

@@ -85,7 +85,6 @@ mod unseen_hosts;
 mod uplinks;
 mod verdict;
 mod votes;
-mod waiting_advice;
 
 #[cfg(test)]
 pub(crate) mod testing;

@@ -1,11 +1,22 @@
 //! The one order of a domU's problems. `status` gives a command only for the first that has one,
 //! because those of the others may be refused until it is solved, or become needless.
+//!
+//! A disk job or a missing host has its place in that order too, but its command is on the line of
+//! a host.
 
 use super::problem::{DomuProblem, LinkFix, PrimaryFix, Problem};
-use super::{Domu, Verdict};
+use super::{Domu, DomuOnHost, Location, Verdict};
 use crate::core::words::advice::Advice;
 use crate::core::words::diagnostic::Severity;
 use std::mem::discriminant;
+
+/// What comes before a problem, and has the command in its place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Precedent {
+    OtherProblem,
+    DiskJob,
+    MissingHost,
+}
 
 /// The most urgent comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,8 +81,50 @@ impl Domu<'_> {
         let mut first = None;
         for found in problems.iter_mut().filter(|found| found.has_command()) {
             let kind = (found.problem.urgency(), discriminant(&found.problem));
-            found.is_deferred = *first.get_or_insert(kind) != kind;
+            if *first.get_or_insert(kind) != kind {
+                found.deferred_to = Some(Precedent::OtherProblem);
+            }
         }
         problems
+    }
+
+    /// The disk job or the missing host for which the command of a problem would be refused.
+    pub(super) fn precedent_of(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Option<Precedent> {
+        let is_unseen = matches!(
+            self.location,
+            Location::Unknown(_) | Location::ByStateFile(_)
+        );
+        match problem {
+            Problem::StandAlone if self.is_disconnected_by_move(on) => Some(Precedent::DiskJob),
+            // A host without its disks takes no mark.
+            Problem::MissedStop(_) if on.disks.is_empty() && self.has_unfinished_disk_job() => {
+                Some(Precedent::DiskJob)
+            }
+            Problem::MissedStop(_) if is_unseen && !self.may_only_be_on_dead_hosts() => {
+                Some(Precedent::MissingHost)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the domU has a problem that comes before the jobs on its disks.
+    pub(crate) fn holds_up_disk_jobs(&self) -> bool {
+        let mut problems = self.problems().into_iter();
+        problems.any(|it| matches!(it.problem, Problem::OutOfSync(_)) && it.has_command())
+    }
+
+    fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        let Some(own) = hosts.iter().find(|it| it.host == *on.host) else {
+            return false;
+        };
+        let mut disks = on.disks.iter().filter(|it| it.replica.is_standalone());
+        disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
+    }
+
+    pub(super) fn has_unfinished_disk_job(&self) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        let mut disks = self.disks();
+        disks.any(|disk| hosts.iter().any(|it| it.has_unfinished_job(disk.name())))
     }
 }

@@ -5,6 +5,7 @@
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
 use super::Namesake;
+use super::order::Precedent;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -28,10 +29,8 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// How the domU gets started on that host.
     pub(super) how_to_start: Advice,
-    /// The command that mends it is refused until another problem is solved.
-    pub(super) must_wait: bool,
-    /// A more urgent problem of the domU has the command.
-    pub(super) is_deferred: bool,
+    /// What has to be solved before this problem gets a command.
+    pub(super) deferred_to: Option<Precedent>,
     /// What stands for `recover`, which may have to wait for another host.
     pub(super) how_to_recover: Vec<Advice>,
     /// Why the usual advice, which connects DRBD, must not be followed.
@@ -561,7 +560,7 @@ impl DomuProblem {
             Problem::DualPrimaryLeftEnabled(name) => {
                 msg!("dual-primary mode of {} was left enabled", name)
             }
-            Problem::StandAlone if self.must_wait => {
+            Problem::StandAlone if self.deferred_to == Some(Precedent::DiskJob) => {
                 msg!("DRBD is StandAlone until the move of its disk goes on")
             }
             Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),

@@ -50,7 +50,7 @@ impl Problem {
 impl DomuProblem {
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
-        if self.must_wait || self.is_deferred {
+        if self.deferred_to.is_some() {
             return Vec::new();
         }
         // Through a disk that is attached between two disconnected replicas, DRBD could pass the
@@ -294,11 +294,7 @@ impl DomuProblem {
 
     /// The advice for a running domU whose disk on this host has failed, while a peer's is good.
     fn advice_for_failed_disk(&self, resource: &ResourceName, can_migrate: bool) -> Vec<Advice> {
-        let mut advice = vec![
-            Advice::attach_disk(resource),
-            Advice::replace_disk(resource),
-            Advice::rebuild_disks(&[resource], &self.host),
-        ];
+        let mut advice = Advice::for_failed_disk(resource, &self.host);
         if can_migrate {
             let migrate = OwnCommand::MigrateAway(&self.domu).to_string();
             advice.push(Advice::If(

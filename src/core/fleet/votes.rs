@@ -106,7 +106,10 @@ impl Fleet {
         // A host whose disks have all moved stays a member until the next set-up.
         let inventories = self.inventories();
         let resources = Vec::from_iter(inventories.iter().flat_map(|it| &it.configured));
-        let has_disks = |host: &HostName| resources.iter().any(|it| it.has_host(host));
+        let has_disks = |host: &HostName| {
+            resources.iter().any(|it| it.has_host(host))
+                || inventories.iter().any(|it| it.has_job_with(host))
+        };
         if !missing.iter().any(has_disks) && voters.len() > 1 {
             advice.push(OwnCommand::SetupCluster.as_fix_if(msg!("it is retired")));
         }

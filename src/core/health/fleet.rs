@@ -100,7 +100,7 @@ impl Finding {
         Finding::warning(
             this_host,
             "drbd",
-            Note::new(problem.what.clone(), problem.advice()),
+            Note::new(problem.what.clone(), problem.all_advice(this_host)),
         )
     }
 

@@ -5,6 +5,7 @@ use crate::core::host_facts::needs::ConsolePort;
 use crate::core::storage::volumes::SharedVolume;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
+use crate::core::words::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -39,6 +40,10 @@ pub struct DomuStartNeeds {
     /// Why the start would fail, such as a missing kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,
+    /// Why `start` would be refused. It is only for a domU of the boot folder, which may be down
+    /// without having a snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_refusal: Option<StoredNote>,
     /// Why `failover ALL` would refuse the domU: it writes to a disk whose data this host lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "local_disk")]

@@ -68,13 +68,6 @@ impl UnfinishedDisk {
     }
 }
 
-/// Only a try tells a new disk that has failed from one that the job has yet to attach.
-fn lacks_a_disk(replica: &Replica) -> bool {
-    let mut of_peers = replica.peers.iter().flat_map(|peer| &peer.volumes);
-    replica.volumes.iter().any(|it| it.disk.is_lost())
-        || of_peers.any(|it| !it.client && it.disk.is_lost())
-}
-
 impl Inventory {
     pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
         self.unfinished_disks.iter().any(|it| it.resource == *name)
@@ -114,8 +107,20 @@ impl Inventory {
         sites.map(|site| site.host.clone()).collect()
     }
 
-    /// One for each command, and one for each cancelled job. `hosts` are all that have answered.
-    pub(crate) fn disk_job_problems(&self, hosts: &[&Inventory]) -> Vec<HostProblem> {
+    /// Whether an unfinished job puts a replica on that host, keeps one there or takes one away.
+    pub(crate) fn has_job_with(&self, host: &HostName) -> bool {
+        let jobs = self.unfinished_disks.iter();
+        let mut sites = jobs.flat_map(|job| job.sites.iter().chain(job.leaving_site()));
+        sites.any(|site| site.host.same_host(host))
+    }
+
+    /// One for each command, and one for each cancelled job. `hosts` are all that have answered. A
+    /// job gets no command while one of its domUs `comes_first`.
+    pub(crate) fn disk_job_problems(
+        &self,
+        hosts: &[&Inventory],
+        comes_first: impl Fn(&DomuName) -> bool,
+    ) -> Vec<HostProblem> {
         let mut problems = Vec::new();
         let mut jobs = Vec::new();
         for job in &self.unfinished_disks {
@@ -136,22 +141,15 @@ impl Inventory {
         }
         for command in unique(jobs.iter().map(|job| &job.command)) {
             let its_jobs = jobs.iter().filter(|job| job.command == *command);
-            let names = Vec::from_iter(its_jobs.map(|job| &job.resource));
+            let names = Vec::from_iter(its_jobs.clone().map(|job| &job.resource));
             let disks = join(&names, ", ");
             let what = msg!("the work on these disks is not finished: {}", disks);
             let mut replicas = hosts.iter().chain([&self]).flat_map(|it| &it.replicas);
-            let condition = if replicas.any(|it| names.contains(&&it.resource) && lacks_a_disk(it))
-            {
-                msg!("it was interrupted, and no disk is broken")
-            } else {
-                msg!("it was interrupted")
-            };
-            let advice = Advice::If(condition, command.clone());
-            problems.push(HostProblem::of_kind(
-                ProblemKind::DiskJob,
-                what,
-                Some(advice),
-            ));
+            let lacks_disk =
+                replicas.any(|it| names.contains(&&it.resource) && it.lacks_a_disk_somewhere());
+            let is_due = !its_jobs.flat_map(|job| &job.domus).any(&comes_first);
+            let advice = is_due.then(|| Advice::resume_disk_job(command, lacks_disk));
+            problems.push(HostProblem::of_kind(ProblemKind::DiskJob, what, advice));
         }
         problems
     }
@@ -161,10 +159,12 @@ impl Inventory {
     pub(crate) fn problems_among(
         &self,
         hosts: &[&Inventory],
+        comes_first: impl Fn(&DomuName) -> bool,
         count: impl Fn(&FormerReplica) -> bool,
     ) -> Vec<HostProblem> {
         let mut problems = self.problems.clone();
-        let (jobs, old_copies) = (self.disk_job_problems(hosts), self.old_copy_problems(count));
+        let jobs = self.disk_job_problems(hosts, comes_first);
+        let old_copies = self.old_copy_problems(count);
         replace_kind(&mut problems, ProblemKind::DiskJob, jobs);
         replace_kind(&mut problems, ProblemKind::OldCopyElsewhere, old_copies);
         problems

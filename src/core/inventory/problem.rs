@@ -6,7 +6,7 @@ use crate::core::stored::notes::AbandonedData;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName, has_host};
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +42,8 @@ pub enum ProblemKind {
     DiskJob,
     /// Another host still has a replica that `disk move` has replaced.
     OldCopyElsewhere,
+    /// Its disk of `resource` has failed, and may be replaced.
+    FailedDisk,
     /// Also a kind of a later release.
     #[serde(other)]
     Other,
@@ -125,6 +127,14 @@ impl HostProblem {
 
     pub(crate) fn is_fixed_by_init(&self) -> bool {
         self.kind() == ProblemKind::LostFiles
+    }
+
+    /// Like `advice`, with the alternatives that `host` has no field to send.
+    pub(crate) fn all_advice(&self, host: &HostName) -> Vec<Advice> {
+        match (&self.resource, self.kind()) {
+            (Some(name), ProblemKind::FailedDisk) => Advice::for_failed_disk(name, host),
+            _ => Vec::from_iter(self.advice()),
+        }
     }
 
     /// The advice, as it is typed on the host that has the problem.

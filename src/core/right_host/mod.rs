@@ -45,6 +45,8 @@ pub struct TypedCommand {
 pub(crate) enum CommandIntent {
     /// The command acts on the running domain.
     NeedsRunningDomain,
+    /// `migrate`, which needs the running domain, and a way to another host.
+    Migrate,
     /// The command needs the domU's entry in the table.
     NeedsTableEntry,
     /// A start, which needs the domU's entry and its config.
@@ -117,7 +119,16 @@ impl TypedCommand {
             return Some(show_fleet);
         }
         let instead = self.advice_instead_of_repeating(domu);
-        Some(instead.unwrap_or_else(|| self.as_typed().as_fix().on(right_host)))
+        let mut repeat = self.as_typed().as_fix();
+        // Only its own host knows where a domU may go that does not run under its entry.
+        let runs_under_entry = domu
+            .current_host()
+            .is_some_and(|it| it.table_hosts.is_some());
+        let is_seen = domu.on(right_host).is_some();
+        if self.intent == CommandIntent::Migrate && is_seen && !runs_under_entry {
+            repeat = repeat.when(msg!("it should leave {}", right_host));
+        }
+        Some(instead.unwrap_or(repeat.on(right_host)))
     }
 
     /// The advice for the cases in which it may not be enough to type the same command on the right
@@ -132,7 +143,7 @@ impl TypedCommand {
                 Some(home.how_to_start(&domu.name))
             }
             // The home is no nearer to a domU that may be on a silent host.
-            CommandIntent::NeedsRunningDomain
+            CommandIntent::NeedsRunningDomain | CommandIntent::Migrate
                 if matches!(
                     domu.location,
                     Location::Unknown(_) | Location::ByStateFile(_)
@@ -159,7 +170,9 @@ fn right_host_for<'d>(intent: CommandIntent, domu: &'d Domu<'_>) -> Option<&'d H
         Keeper::Home | Keeper::VisitedHost(_) => None,
     };
     match intent {
-        CommandIntent::NeedsRunningDomain => running_host.or(home).or(keeper),
+        CommandIntent::NeedsRunningDomain | CommandIntent::Migrate => {
+            running_host.or(home).or(keeper)
+        }
         CommandIntent::NeedsTableEntry | CommandIntent::Start => home
             .or(running_host)
             .or(keeper)

@@ -115,6 +115,25 @@ impl Advice {
         Advice::If(msg!("the disk has been replaced"), command)
     }
 
+    /// The ways to get the disk of `host` back, as they are typed there.
+    pub(crate) fn for_failed_disk(name: &ResourceName, host: &HostName) -> Vec<Advice> {
+        vec![
+            Advice::attach_disk(name),
+            Advice::replace_disk(name),
+            Advice::rebuild_disks(&[name], host),
+        ]
+    }
+
+    /// Only a try tells a disk that has failed from one that the job has yet to attach.
+    pub(crate) fn resume_disk_job(command: &str, lacks_a_disk: bool) -> Advice {
+        let condition = if lacks_a_disk {
+            msg!("it was interrupted, and no disk is broken")
+        } else {
+            msg!("it was interrupted")
+        };
+        Advice::If(condition, command.to_string())
+    }
+
     /// For replicas that have lost their volumes, which `drbdadm` cannot make anew.
     pub(crate) fn rebuild_disks(resources: &[&ResourceName], host: &HostName) -> Advice {
         let (condition, disk) = match resources {

@@ -1,11 +1,11 @@
 //! Makes the inventory with which this host answers a command that asks several hosts.
 
 use super::domus::default_listed_domus;
-use super::{LocalStatus, inspect_when_settled};
+use super::{LocalStatus, full_snapshot, inspect_when_settled};
 use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -13,6 +13,7 @@ use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::notifier;
 use crate::msg;
+use crate::system::System;
 use std::collections::HashSet;
 
 /// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
@@ -61,6 +62,7 @@ fn inventory_for_status(
 
     // What a failover to this host needs to know: what fits here, and what the gate would refuse.
     status.add_capacity(context.system);
+    status.add_start_refusals(context.system);
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
 
@@ -87,6 +89,30 @@ fn inventory_for_status(
 }
 
 impl LocalStatus {
+    /// Adds the gate's answer for each domU of the boot folder that may be down. Only all hosts
+    /// together show that such a domU is wanted, so this one need not list it.
+    fn add_start_refusals(&mut self, system: &dyn System) {
+        let (host_state, here) = (&self.host_state, &mut self.fleet.here);
+        let Some(capacity) = &mut here.capacity else {
+            return;
+        };
+        let is_used_elsewhere = |name: &ResourceName| {
+            let replica = host_state.drbd.kernel_replica(name);
+            replica.is_some_and(Replica::peer_is_primary)
+        };
+        for config in here.configs.iter().filter(|it| it.is_for_boot()) {
+            let domu = &config.domu;
+            if !host_state.has_domain(domu)
+                && !config.resources.iter().any(is_used_elsewhere)
+                && let Some(needs) = capacity.configs.get_mut(domu)
+            {
+                let listed = here.snapshots.iter().find(|it| it.domu == *domu).cloned();
+                let snapshot = listed.or_else(|| full_snapshot(system, host_state, domu).ok());
+                needs.start_refusal = snapshot.and_then(|it| it.start_refusal);
+            }
+        }
+    }
+
     /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
     /// disks that the domU's config lacks, a reboot, a lost uplink, abandoned data, or a problem.
     fn snapshots_worth_sending(&self) -> Vec<DomuSnapshot> {

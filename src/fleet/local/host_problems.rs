@@ -113,7 +113,8 @@ impl LocalStatus {
         problems.extend(growing_disks::problems(system, &self.old_copies));
         problems.extend(self.unwritable_state_problem(system));
         let here = &self.fleet.here;
-        problems.extend(here.disk_job_problems(&[]));
+        let comes_first = |domu: &DomuName| self.fleet.domu(domu).holds_up_disk_jobs();
+        problems.extend(here.disk_job_problems(&[], comes_first));
         if !self.old_copies.is_empty() {
             let abandoned = old_copies::abandoned_by_failovers(system, &self.host_state.drbd);
             for record in &self.old_copies {

@@ -173,6 +173,7 @@ impl HostState {
             bridges: requirements.bridges.clone(),
             volumes: volumes::written_shared_volumes(disks),
             obstacle: obstacle.or_else(|| self.why_no_usable_cpu(system, needs, pools)),
+            start_refusal: None,
             local_disk_refusal: self.local_disk_refusal(system, domu, config, disks),
             ignores_disks: self.entry_ignores_disks(domu),
             // qemu is looked for only if the domU needs it.

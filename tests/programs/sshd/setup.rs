@@ -132,7 +132,7 @@ fn a_key_that_cannot_work_is_told_before_anything_is_shown() {
     );
     fs::write(&public, right).unwrap();
     fs::rename(&key, key.with_extension("away")).unwrap();
-    setup(1, &["has no private half"]);
+    setup(3, &["has no private half"]);
     fs::rename(key.with_extension("away"), &key).unwrap();
     alpha.xen_migrate(&["setup", "dom0-beta"]).code(0);
 

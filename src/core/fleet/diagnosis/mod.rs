@@ -230,8 +230,7 @@ impl<'a> Domu<'a> {
                 Some(host) => Advice::failover_despite_namesake(host, &self.name),
                 None => on.how_to_start(&self.name),
             },
-            must_wait: self.must_advice_wait(on, &problem),
-            is_deferred: false,
+            deferred_to: self.precedent_of(on, &problem),
             problem,
         }
     }

@@ -181,13 +181,18 @@ impl<'a> Domu<'a> {
             }
             if let Some(old) = self.old_data() {
                 each.problem = Problem::StoppedOnOldData(old.clone());
-            } else if let Some(why) = self.on(&each.host).and_then(DomuOnHost::start_refusal) {
+            } else if let Some(why) = self.start_refusal_on(&each.host) {
                 let what = msg!("stopped, and cannot start: {}", why.what);
                 let sound = self.failover_to_sound_replica(&each.host);
                 let advice = sound.map_or(why.advice, |it| vec![it]);
                 each.problem = Problem::CannotStart(Note::new(what, advice));
             }
         }
+    }
+
+    fn start_refusal_on(&self, host: &HostName) -> Option<Note> {
+        let if_unlisted = || Some(self.start_needs_on(host)?.start_refusal.as_ref()?.to_note());
+        self.on(host)?.start_refusal().or_else(if_unlisted)
     }
 
     /// A host with a failed disk cannot see which of the others a verify has doubted.

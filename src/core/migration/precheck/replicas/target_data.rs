@@ -62,10 +62,9 @@ pub(super) fn owed_verify_problem(
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
     let command = ends.find_map(|end| end.owed_verify.clone())?;
-    Some((
-        verify_is_owed(&on_source.replica.resource),
-        Advice::Fix(command),
-    ))
+    let replica = &on_source.replica;
+    let resume = Advice::resume_disk_job(&command, replica.lacks_a_disk_somewhere());
+    Some((verify_is_owed(&replica.resource), resume))
 }
 
 /// A running guest goes on writing in the sectors that it has found at its boot.
