@@ -30,9 +30,7 @@ pub(super) fn take_back_move(
         && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
     let mut sources = job.staying_sites().filter(|it| it.has_disks());
     if !sources.all(|it| survey.counts_as_dead(&it.host)) {
-        for site in survey.needed_staying_sites(job) {
-            survey.host(&site.host)?;
-        }
+        check_living_hosts_answer(job, survey)?;
     } else if !is_untouched {
         // Nothing is left to go back to, and the old volumes stay in reserve.
         return leave_volumes(job, &relocation.from, removal, survey);
@@ -53,6 +51,15 @@ pub(super) fn take_back_move(
     }
     settle_homes(job, relocation, removal, survey)?;
     settle_old_host(job, relocation, removal, survey)
+}
+
+/// The hosts of the disk stay as they were, so a dead third one has nothing to learn.
+fn check_living_hosts_answer(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    let sites = survey.living_sites(job).into_iter();
+    for site in sites.filter(|site| !job.is_new(site)) {
+        survey.host(&site.host)?;
+    }
+    Ok(())
 }
 
 /// Completes a change of home that has begun, and says where the homes are.
@@ -108,9 +115,7 @@ pub(super) fn settle_old_host(
     else {
         return Ok(());
     };
-    for site in survey.needed_staying_sites(job) {
-        survey.host(&site.host)?;
-    }
+    check_living_hosts_answer(job, survey)?;
     match permit(job, from, survey) {
         // That step may have ended before the kernel, or before its record.
         Ok(permit) if old.can_rehearse => {

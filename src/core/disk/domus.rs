@@ -20,8 +20,8 @@ fn move_of<'a>(
     survey: &'a Survey,
 ) -> Option<ReplicaMove<'a>> {
     let mut staying = Vec::new();
-    let sites = survey.needed_staying_sites(job).into_iter();
-    for site in sites.filter(|site| site.has_disks()) {
+    let sites = survey.living_sites(job).into_iter();
+    for site in sites.filter(|site| site.has_disks() && !job.is_new(site)) {
         staying.push(survey.find(&site.host)?.domu(domu)?);
     }
     let on = |host: &HostName| survey.find(host)?.domu(domu);

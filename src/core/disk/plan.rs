@@ -94,14 +94,12 @@ pub(crate) fn unreachable(mut why: Note) -> Failure {
 pub(crate) fn check_hosts_answer(job: &DiskJob, survey: &Survey) -> CommandResult<()> {
     // A tiebreaker follows a new size by itself.
     let is_needed = |site: &&Site| site.has_disks() || !matches!(job.work, DiskWork::Grow(_));
-    // A dead third host would not learn of a new one. After its return it could start the domU
-    // without asking the host that runs it.
-    let sites = match &job.work {
-        DiskWork::Move(it) if it.new_host().is_some() => Vec::from_iter(&job.sites),
-        _ => survey.needed_sites(job),
-    };
-    for site in sites.into_iter().filter(is_needed) {
-        survey.host(&site.host).map_err(unreachable)?;
+    for site in survey.needed_sites(job).into_iter().filter(is_needed) {
+        if let Err(why) = survey.host(&site.host) {
+            return Err(unreachable(relocate::with_ways_past(
+                why, site, job, survey,
+            )));
+        }
     }
     match job.leaving_site() {
         Some(site) => relocate::check_old_host(job, &site.host, survey).map_err(unreachable),

@@ -12,7 +12,7 @@ use super::new_replica::{
 };
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
-use crate::core::drbd::layout::ResourceLayout;
+use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{Replica, Role};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -376,6 +376,33 @@ pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) ->
         }
         Ok(_) => Ok(()),
     }
+}
+
+/// Adds to `why` how a move that has not begun gets past a third host that counts as dead.
+pub(super) fn with_ways_past(why: Note, third: &Site, job: &DiskJob, survey: &Survey) -> Note {
+    let (Some(old), Some(new)) = (job.leaving_site(), job.new_sites().next()) else {
+        return why;
+    };
+    if survey.living_sites(job).contains(&third) || survey.has_begun(job) {
+        return why;
+    }
+    let (name, dead) = (job.resource.as_str(), &third.host);
+    let mut advice = vec![Advice::Fix(job.command.clone()).once_host_is_up(dead)];
+    if third.has_disks() && survey.find(&old.host).is_some() {
+        let instead = OwnCommand::MoveDisk {
+            name,
+            from: dead,
+            to: Some(&new.host),
+        };
+        advice.push(instead.as_fix_if(msg!("it is to go")));
+    }
+    advice.push(OwnCommand::RebuildDisk(name, dead).as_fix_if(msg!("{} was installed anew", dead)));
+    let what = msg!(
+        "{}\nIt would not learn of {}, and could later start a domU that runs there.",
+        why.what,
+        new.host
+    );
+    Note::new(what, advice)
 }
 
 pub(super) fn conf_changes(

@@ -457,9 +457,17 @@ impl Survey {
             && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
     }
 
-    /// The sites that the job needs. A move or a rebuild does without the staying hosts that count
-    /// as dead, if another has a disk.
+    /// The sites that the job needs. A move needs all: a dead one would come back with the old
+    /// drbd.conf, and a failover there would not ask the new host.
     pub(crate) fn needed_sites<'a>(&self, job: &'a DiskJob) -> Vec<&'a Site> {
+        if job.leaving_site().is_some() && !job.is_cleanup() {
+            return Vec::from_iter(&job.sites);
+        }
+        self.living_sites(job)
+    }
+
+    /// For a move or a rebuild, leaves out the staying hosts that count as dead, if another has a disk.
+    pub(super) fn living_sites<'a>(&self, job: &'a DiskJob) -> Vec<&'a Site> {
         let is_source = |site: &Site| site.has_disks() && self.find(&site.host).is_some();
         let mut sites = Vec::from_iter(&job.sites);
         if job.replaces_a_replica() && job.staying_sites().any(is_source) {
