@@ -3,7 +3,8 @@
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
-use crate::core::storage::lvm::{DRBD_MAGICS, LvmVolume, VolumeName};
+use crate::core::storage::lvm::{LvmVolume, VolumeName};
+use crate::core::storage::superblock::Superblock;
 use crate::core::words::message::Message;
 use crate::core::words::size::Size;
 use crate::host::observe::block_layers::written_sectors;
@@ -103,22 +104,27 @@ fn other_format(head: &[u8]) -> Option<&'static str> {
     Some(format)
 }
 
-/// Internal metadata has its superblock in the last whole 4 KiB. The flags are at byte 56 of that,
-/// and the magic number follows them. `drbdmeta` would need a minor that is free.
+/// `None` if the volume or the file, which has this size, has no metadata of DRBD.
+pub(super) fn read_superblock(
+    system: &dyn System,
+    path: &str,
+    size: Size,
+) -> Result<Option<Superblock>, Message> {
+    let Some(offset) = Superblock::offset(size) else {
+        return Ok(None);
+    };
+    let block = system.read_part(Path::new(path), offset, 512);
+    Ok(Superblock::parse(
+        &block.map_err(|why| msg!("{}: {}", path, why))?,
+    ))
+}
+
 pub(super) fn is_inconsistent_replica(
     system: &dyn System,
     path: &str,
     size: Size,
 ) -> Result<bool, Message> {
-    const CONSISTENT: u32 = 1;
-    let Some(block) = (size.0 / 4096).checked_sub(1) else {
-        return Ok(false);
-    };
-    let bytes = system.read_part(Path::new(path), block * 4096 + 56, 8);
-    let bytes = bytes.map_err(|why| msg!("{}: {}", path, why))?;
-    let both = u64::from_be_bytes(bytes.try_into().unwrap_or_default());
-    let (flags, magic) = ((both >> 32) as u32, both as u32);
-    Ok(DRBD_MAGICS.contains(&magic) && flags & CONSISTENT == 0)
+    Ok(read_superblock(system, path, size)?.is_some_and(|it| !it.is_consistent))
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::config::migrate_tab;
 use crate::core::disk::edit::FileText;
-use crate::core::disk::grow::space_before_metadata;
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
@@ -151,9 +150,9 @@ pub(super) fn added_space(
     let limit = in_kernel.size_limit(&job.resource)?;
     let volume = job.site(us)?.volumes.first()?;
     let device = device_size(system, &volume.minor.to_string()).filter(|it| *it == limit)?;
-    let offset = (sectors_of(system, &volume.disk)? / 8).checked_sub(1)? * 4096;
-    let block = system.read_part(Path::new(&volume.disk), offset, 512);
-    space_before_metadata(device, offset, &block.ok()?)
+    let size = Size(sectors_of(system, &volume.disk)? * 512);
+    let superblock = image::read_superblock(system, &volume.disk, size).ok()??;
+    superblock.space_before_metadata(device, size)
 }
 
 pub(super) fn read_drbd(

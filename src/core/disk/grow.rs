@@ -15,12 +15,11 @@ use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::snapshot::verify_is_owed;
-use crate::core::storage::lvm::{DRBD_MAGICS, LvmVolume};
+use crate::core::storage::lvm::LvmVolume;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::size::{MIB, Size};
 use crate::msg;
-use std::ops::Range;
 
 /// A host looks at DRBD before each of these, so they are short.
 const ZERO_BYTES: u64 = 256 * MIB;
@@ -186,18 +185,6 @@ fn zero_tasks(job: &DiskJob, survey: &Survey) -> Option<Vec<DiskTask>> {
         tasks.extend(left.into_iter().map(|step| (site.host.clone(), step)));
     }
     Some(tasks)
-}
-
-/// The bytes of a volume between the end of its device and the metadata. `block` is the beginning
-/// of the volume's last whole 4 KiB, which are at `offset`. `None` unless they are the superblock of
-/// a device of this size: a removed volume may have left one there.
-pub(crate) fn space_before_metadata(device: Size, offset: u64, block: &[u8]) -> Option<Range<u64>> {
-    let device_sectors = u64::from_be_bytes(*block.first_chunk()?);
-    let magic = u32::from_be_bytes(*block.get(60..)?.first_chunk()?);
-    let metadata_sectors = u32::from_be_bytes(*block.get(64..)?.first_chunk()?);
-    let end = (offset + 4096).checked_sub(u64::from(metadata_sectors) * 512)?;
-    (DRBD_MAGICS.contains(&magic) && device_sectors == device.0 / 512)
-        .then(|| device.0.next_multiple_of(4096)..end)
 }
 
 /// Checks that LVM can extend each volume, and that a thin pool can take what DRBD will write.

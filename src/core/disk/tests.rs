@@ -16,6 +16,7 @@ use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
 use crate::core::drbd::{Connection, Disk, DrbdVersion};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
+use crate::core::storage::superblock::Superblock;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::message::Message;
 use crate::core::words::size::Size;
@@ -107,7 +108,7 @@ fn only_the_superblock_of_this_device_bounds_what_is_zeroed() {
     block[..8].copy_from_slice(&65_464u64.to_be_bytes());
     block[60..68].copy_from_slice(b"\x83\x74\x02\x6c\0\0\0\x50");
     let space = |sectors: u64, block: &[u8]| {
-        grow::space_before_metadata(Size(sectors * 512), (64 << 20) - 4096, block)
+        Superblock::parse(block)?.space_before_metadata(Size(sectors * 512), Size(64 << 20))
     };
     assert_eq!(space(65_464, &block), Some(65_464 * 512..65_496 * 1024));
     assert_eq!(space(65_456, &block), None);

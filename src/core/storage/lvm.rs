@@ -8,9 +8,6 @@ use std::fmt;
 const NEW: &str = "-new-";
 const LEFT: &str = "-left-";
 
-/// The magic numbers of DRBD's metadata: of 8.4, of 8.4 while it is attached, and of 9.
-pub(crate) const DRBD_MAGICS: [u32; 3] = [0x8374_026b, 0x8374_026c, 0x8374_026d];
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VolumeName {
     pub group: String,

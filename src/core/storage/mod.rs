@@ -14,6 +14,7 @@ mod extent;
 mod layers;
 pub(crate) mod lvm;
 mod mapping;
+pub(crate) mod superblock;
 pub mod volumes;
 mod wording;
 

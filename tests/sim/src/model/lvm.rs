@@ -324,31 +324,38 @@ impl Fleet {
         }
     }
 
-    /// The first sector of DRBD's superblock, or its flags and magic number, if that is what is read.
+    /// The first sector of DRBD's superblock, if that is what is read.
     pub fn superblock_part(&mut self, host: &str, path: &str, offset: u64) -> Option<Vec<u8>> {
         let mut volume = self.logical_volume(host, path)?.clone();
         if let VolumeKind::Snapshot(origin) = &volume.kind {
             let origin = format!("{}/{origin}", volume.group);
             volume = self.logical_volume(host, &origin)?.clone();
         }
-        if offset == volume.bytes - 4096 {
-            let mut sector = vec![0; 512];
-            if let Some(unused) = self.unused_part(host, path) {
-                let metadata = ((volume.bytes - unused.end) / 512) as u32;
-                sector[..8].copy_from_slice(&(unused.start / 512).to_be_bytes());
-                sector[60..64].copy_from_slice(&[0x83, 0x74, 0x02, 0x6c]);
-                sector[64..68].copy_from_slice(&metadata.to_be_bytes());
-            }
-            return Some(sector);
-        }
-        if offset != volume.bytes - 4096 + 56 {
+        if offset != volume.bytes - 4096 {
             return None;
         }
+        let mut sector = vec![0; 512];
         if volume.metadata_end != Some(volume.bytes) {
-            return Some(vec![0; 8]);
+            return Some(sector);
         }
-        let flags = 0x80 | u8::from(!self.is_inconsistent(host, &volume));
-        Some(vec![0, 0, 0, flags, 0x83, 0x74, 0x02, 0x6b])
+        sector[59] = 0x80 | u8::from(!self.is_inconsistent(host, &volume));
+        sector[60..64].copy_from_slice(&[0x83, 0x74, 0x02, 0x6b]);
+        if let Some(unused) = self.unused_part(host, path) {
+            let metadata = ((volume.bytes - unused.end) / 512) as u32;
+            sector[..8].copy_from_slice(&(unused.start / 512).to_be_bytes());
+            sector[64..68].copy_from_slice(&metadata.to_be_bytes());
+        }
+        // The data generation stays on a volume whose resource has left drbd.conf.
+        for resource in &self.resources {
+            let disks = resource.disks_on(host);
+            if let Some(replica) = resource.on.get(host)
+                && let Some(index) = disks.iter().position(|it| *it == volume.path())
+            {
+                let current = replica.current ^ ((index as u64) << 32);
+                sector[8..16].copy_from_slice(&current.to_be_bytes());
+            }
+        }
+        Some(sector)
     }
 
     /// A Primary of DRBD 8 takes all of its volumes when it connects: "No resync, but 8448 bits in
