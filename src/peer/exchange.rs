@@ -108,8 +108,11 @@ impl RemoteHost<'_> {
     /// prints it on standard error, in a form that can be translated here.
     fn refusal(&self, text: &str, stderr: &str) -> PeerError {
         let translatable = stderr.lines().rev().find_map(reason::of_line);
-        let why = translatable.unwrap_or_else(|| reason_of_older_peer(text));
-        self.error_with_message(PeerFault::Refused, why)
+        let mut why = translatable.unwrap_or_else(|| reason_of_older_peer(text).into());
+        PeerError {
+            advice: why.advice.pop().map(|it| it.on(&self.host)),
+            ..self.error_with_message(PeerFault::Refused, why.what)
+        }
     }
 
     /// The error for an ssh that has failed.

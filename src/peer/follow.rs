@@ -115,7 +115,7 @@ impl PeerLineFilter {
             return false;
         }
         if protocol_of(line).is_some() {
-            self.failure = reason::of_line(line);
+            self.failure = reason::of_line(line).map(|it| it.what);
             self.is_inside_refusal = false;
             return false;
         }

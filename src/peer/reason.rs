@@ -6,24 +6,31 @@
 
 use super::text::make_printable;
 use crate::core::snapshot::PROTOCOL;
-use crate::core::words::message::Message;
-use crate::core::words::stored_note::StoredMessage;
+use crate::core::words::advice::Note;
+use crate::core::words::stored_note::{StoredMessage, StoredNote};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The line that carries this reason: `xen-migrate/1 {"reason":...}`.
-pub(crate) fn line(reason: &Message) -> String {
-    let json = json!({ "reason": StoredMessage::of(reason) });
+/// The line that carries this reason: `xen-migrate/1 {"reason":...}`. Releases before 0.8.0 ignore
+/// the key with its advice.
+pub(crate) fn line(reason: &Note) -> String {
+    let mut json = json!({ "reason": StoredMessage::of(&reason.what) });
+    if !reason.advice.is_empty() {
+        json["note"] = json!(StoredNote::of(reason));
+    }
     format!("xen-migrate/{PROTOCOL} {json}")
 }
 
 /// Reads the reason back from what [`line()`] has made. `None` for any other line.
-pub(super) fn of_line(line: &str) -> Option<Message> {
+pub(super) fn of_line(line: &str) -> Option<Note> {
     let json = line.strip_prefix(&format!("xen-migrate/{PROTOCOL} "))?;
     let mut value: Value = serde_json::from_str(json).ok()?;
     make_printable(&mut value);
+    if let Some(note) = value.get("note") {
+        return Some(StoredNote::deserialize(note).ok()?.to_note());
+    }
     let stored = StoredMessage::deserialize(value.get("reason")?).ok()?;
-    Some(stored.to_message())
+    Some(stored.to_message().into())
 }
 
 #[cfg(test)]
@@ -34,9 +41,9 @@ mod tests {
 
     #[test]
     fn a_reason_arrives_with_its_parts_and_without_control_characters() {
-        let sent = line(&msg!("DRBD {} is down", "web\u{1b}"));
+        let sent = line(&msg!("DRBD {} is down", "web\u{1b}").into());
         let expected = msg!("DRBD {} is down", "web?");
-        assert_eq!(of_line(&sent).unwrap().parts(), expected.parts());
+        assert_eq!(of_line(&sent).unwrap().what.parts(), expected.parts());
         assert!(protocol_of(&sent).is_some(), "released versions hide it");
         assert_eq!(of_line(&Answer::Ended(3).line()), None);
     }

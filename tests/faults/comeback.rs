@@ -61,7 +61,9 @@ pub fn judge(world: &mut World) {
                 dead_ends: Vec::new(),
                 harmed: Vec::new(),
             };
-            let has_found = search.finds_a_start(world.copy(), Vec::new(), MOST_COMMANDS);
+            let mut finds_a_start = |world| search.finds_a_start(world, Vec::new(), MOST_COMMANDS);
+            let has_found = finds_a_start(world.copy())
+                || after_introductions(world, reader).is_some_and(finds_a_start);
             for attempt in search.harmed {
                 world.take_failures_of(attempt);
             }
@@ -81,6 +83,26 @@ pub fn judge(world: &mut World) {
             world.take_failures_of(first);
             break;
         }
+    }
+}
+
+/// A new or renamed host answers only once a person has made it known. This takes those steps on a
+/// copy, as far as `status` advises them. `None` if it advises none.
+fn after_introductions(world: &World, reader: Host) -> Option<World> {
+    let (mut world, mut typed) = (world.copy(), Vec::new());
+    loop {
+        let status = world.run(reader, STATUS).ok()?;
+        let offers = advice::all_printed_by(&status).into_iter();
+        let step = offers.flat_map(|it| it.commands).find(|step| {
+            let (_, command) = step;
+            (command.starts_with("ssh-keygen ") || command.contains(" --renamed-from "))
+                && !typed.contains(step)
+        });
+        let Some((host, command)) = step else {
+            return (!typed.is_empty()).then_some(world);
+        };
+        world.run(&host, &command.replace('\'', "")).ok()?;
+        typed.push((host, command));
     }
 }
 

@@ -4,6 +4,8 @@
 //! Without that option, the name in the request counts if the request comes from its address.
 
 use crate::cli::xen_migrate::Migrate2Args;
+use crate::core::stored::rename::HostRename;
+use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
@@ -17,13 +19,16 @@ pub(super) fn identify_peer(
     context: Context<'_>,
     args: &Migrate2Args,
     from: Option<&HostName>,
-) -> Result<Option<HostName>, Message> {
+) -> Result<Option<HostName>, Note> {
     match (&args.peer, from) {
-        (Some(key_owner), Some(from)) if !key_owner.same_host(from) => Err(msg!(
-            "this key belongs to {} (--peer in authorized_keys), not to {}",
-            key_owner,
-            from
-        )),
+        (Some(old), Some(new)) if !old.same_host(new) => {
+            let what = msg!(
+                "this key belongs to {} (--peer in authorized_keys), not to {}",
+                old,
+                new
+            );
+            Err(Note::new(what, [HostRename { old, new }.advice()]))
+        }
         (Some(key_owner), _) => Ok(Some(key_owner.clone())),
         (None, Some(from)) => {
             check_address(context, from)?;

@@ -31,6 +31,7 @@ use crate::core::inventory::Inventory;
 use crate::core::protocol::{self, BadRequest, REFUSAL_PREFIX, RequestKind};
 use crate::core::snapshot::may_fetch_by_files;
 use crate::core::wire::options::WireOptions;
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
@@ -80,16 +81,16 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
     // request that streams a domU's memory gets none: its standard error ends up in the log of
     // `xl migrate`.
     let is_stream = matches!(request.kind, RequestKind::Receive { .. });
-    let refuse_because = |why: &Message| {
+    let refuse_because = |why: &Note| {
         if !is_stream {
             console.say(To::Err, &reason::line(why));
         }
-        refuse(console, &why.english())
+        refuse(console, &why.what.english())
     };
     let peer = match identify_peer(context, args, request.from.as_ref()) {
         Ok(peer) => peer,
         Err(why) => {
-            system.log(&format!("migrate2: refused: {}", why.english()));
+            system.log(&format!("migrate2: refused: {}", why.what.english()));
             return refuse_because(&why);
         }
     };
@@ -114,7 +115,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         }
         Err(why) => {
             system.log(&format!("migrate2: refused {who}: {}", why.english()));
-            refuse_because(&why)
+            refuse_because(&why.into())
         }
     }
 }
@@ -370,7 +371,9 @@ fn exit_code_answer(context: Context<'_>, ended: CommandResult) -> Answer {
         Ok(exit) => exit.code(),
         Err(failure) => {
             let text = failure.text();
-            context.console.say(To::Err, &reason::line(&text));
+            context
+                .console
+                .say(To::Err, &reason::line(&text.clone().into()));
             context.console.print_message(To::Err, &text);
             failure.exit.code()
         }

@@ -3,6 +3,7 @@
 
 use crate::core::stored::status_file::StateFile;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{HostName, has_host};
 use crate::msg;
 
@@ -14,6 +15,11 @@ pub(crate) struct HostRename<'a> {
 }
 
 impl HostRename<'_> {
+    /// For a host whose files still have the old name.
+    pub(crate) fn advice(self) -> Advice {
+        OwnCommand::Rename(self.old, self.new).as_fix_if(msg!("{} was renamed", self.old))
+    }
+
     /// Why this cannot be a rename: the names are equal, or something shows that they are two
     /// hosts. `configured`: the hosts of drbd.conf, which has no names if its sections are
     /// `floating`. `without_key`: those of them that have a disk, and no migration key here.

@@ -15,6 +15,8 @@ pub(crate) enum OwnCommand<'a> {
     // Setting up.
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
+    /// The old name of a host, and the new one.
+    Rename(&'a HostName, &'a HostName),
     SetupAll,
     SetupAllExcept(&'a [HostName]),
     PrintKeyLines,
@@ -173,6 +175,9 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
             OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
+            OwnCommand::Rename(old, new) => {
+                write!(f, "xen-migrate setup {new} --renamed-from {old}")
+            }
             OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
             OwnCommand::SetupAllExcept(hosts) => {
                 write!(f, "{}", OwnCommand::SetupAll)?;

@@ -87,7 +87,8 @@ pub fn printed_by(ran: &Ran) -> Vec<Advice> {
     all
 }
 
-fn all_printed_by(ran: &Ran) -> Vec<Advice> {
+/// The same, and the advice with other programs.
+pub fn all_printed_by(ran: &Ran) -> Vec<Advice> {
     let mut all: Vec<Advice> = Vec::new();
     let (mut problem, mut follows_advice) = (String::new(), false);
     for line in ran.err.lines().chain(ran.out.lines()) {

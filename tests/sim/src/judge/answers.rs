@@ -6,6 +6,7 @@ use super::{copies, truth};
 use crate::Fleet;
 use crate::model::sync::Comparison;
 use crate::model::{Domain, Replica, Resource};
+use crate::programs::host_keys;
 use xen_drbd::core::drbd::{Connection, Disk, Role};
 
 /// A condition, with what it is about.
@@ -144,8 +145,16 @@ pub(super) fn are_silent_holders_off(asked: &Question<'_>) -> Answer {
 
 pub(super) fn are_reachable(asked: &Question<'_>) -> Answer {
     let mut hosts = asked.hosts.iter();
-    let is_true = hosts.all(|it| asked.fleet.ssh_path(asked.here, it));
+    let is_true = hosts.all(|it| {
+        asked.fleet.ssh_path(asked.here, it) && !host_keys::is_refused(asked.fleet, asked.here, it)
+    });
     either(is_true, Answer::Yes, Answer::Later)
+}
+
+pub(super) fn has_lost_its_name(asked: &Question<'_>) -> Answer {
+    let old = asked.condition.split(' ').next().unwrap_or_default();
+    let new = asked.command.split(' ').nth(2).unwrap_or_default();
+    (asked.fleet.resolve(old).is_none() && asked.fleet.resolve(new).is_some()).into()
 }
 
 pub(super) fn is_fleet_whole(asked: &Question<'_>) -> Answer {

@@ -1,7 +1,7 @@
 //! The host keys of ssh. Only those that a host no longer has are simulated: any other is accepted.
 
-use crate::Lab;
 use crate::programs::{Ctx, Printed};
+use crate::{Fleet, Lab};
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
@@ -45,10 +45,18 @@ pub(crate) fn setting(ctx: &Ctx<'_>) -> Option<Printed> {
     Some(Printed::ok(format!("userknownhostsfile {KNOWN_HOSTS}\n")))
 }
 
+/// Whether the client knows an old key of `host`.
+pub(crate) fn is_refused(fleet: &Fleet, client: &str, host: &str) -> bool {
+    let known = fleet
+        .hosts
+        .get(client)
+        .and_then(|it| it.files.text(KNOWN_HOSTS));
+    known.is_some_and(|it| it.contains(&old_line(host)))
+}
+
 /// Fails like OpenSSH if the client knows an old key of `host`, which it has reached as `name`.
 pub(crate) fn check(ctx: &Ctx<'_>, host: &str, name: &str) -> Result<(), Printed> {
-    let known = ctx.lab.file(ctx.host, KNOWN_HOSTS).unwrap_or_default();
-    if !known.contains(&old_line(host)) {
+    if !ctx.lab.with(|fleet| is_refused(fleet, ctx.host, host)) {
         return Ok(());
     }
     let text = format!(
