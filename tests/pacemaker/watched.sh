@@ -92,13 +92,13 @@ qnetd_boots() {
 	until_so "$1 serves" ./cluster run "$1" sh -c 'corosync-qnetd-tool -s >/dev/null 2>&1'
 }
 
-# $1: a host that is cut off. Its watchdog resets it at least five seconds, or $3 milliseconds, before $2 counts it as fenced.
+# $1: a host that is cut off. Its watchdog resets it at least five seconds before $2 counts it as fenced.
 is_reset_in_time() {
 	until_so "the fence of $1 is complete" has_fenced "$2" "$1"
 	grep -qs "^$1 " "$CLUSTER_DIR/resets" || fail "$1 counts as fenced, and was not reset"
 	margin=$(($(fenced_at "$2" "$1") - $(sed -n "s/^$1 //p" "$CLUSTER_DIR/resets" | tail -n 1)))
 	echo "$name: $1 was reset $margin ms before its fence was complete"
-	[ $margin -ge "${3:-5000}" ] || fail "that is too late"
+	[ $margin -ge 5000 ] || fail "that is too late"
 }
 
 # When $1 has counted $2 as fenced, in milliseconds.

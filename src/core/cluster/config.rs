@@ -157,7 +157,7 @@ impl ClusterConfig {
         // seconds to see the result, and more if the host stalls. tests/pacemaker checks that five
         // are left.
         if self.has_short_times {
-            SHORT_SYNC_SECONDS + SHORT_WATCHDOG_SECONDS + 13
+            SHORT_SYNC_SECONDS + SHORT_WATCHDOG_SECONDS + 15
         } else if self.qdevice.is_some() {
             SYNC_SECONDS + WATCHDOG_SECONDS + 10
         } else if self.has_watchdog {

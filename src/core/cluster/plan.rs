@@ -606,7 +606,7 @@ mod tests {
         facts.0[0].1.watchdog_seconds = Some(20);
         assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 45);
         facts.0[1].1.watchdog_seconds = Some(20);
-        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 32);
+        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 34);
     }
 
     #[test]

@@ -25,7 +25,7 @@ has_times 20 45
 installs $b "$new"
 has_times 20 45
 set_up
-has_times 12 32
+has_times 12 34
 
 # The set-up ends before it has given Pacemaker its options.
 installs $a "$old"

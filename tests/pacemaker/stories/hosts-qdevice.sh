@@ -20,11 +20,11 @@ hang | isolated)
 	writes_on $b
 	;;
 stalled)
-	# The worst moment for a stall: the home has almost noticed that it is alone. Two faults at once may use up a part of the margin.
+	# The worst moment for a stall: the home has almost noticed that it is alone.
 	isolate $a
 	sleep 11
 	stalls $a
-	is_reset_in_time $a $b 2000
+	is_reset_in_time $a $b
 	writes_on $b
 	;;
 reboots)
