@@ -8,10 +8,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "/proc/cpuinfo",
     "/proc/meminfo",
     "/proc/drbd",
+    "/proc/net/tcp",
     "/sys/module/drbd/version",
     "/proc/sys/kernel/hostname",
     "/proc/sys/kernel/random/boot_id",
