@@ -84,8 +84,7 @@ fn refuse_if_two_hosts(
 /// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
 /// out, because they need no key.
 fn peers_without_key(system: &dyn System, resources: &[ResourceConfig]) -> Vec<HostName> {
-    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
-    let keys = String::from_utf8_lossy(&keys);
+    let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
     let peers = resources.iter().flat_map(|resource| &resource.peers);
     let names = peers

@@ -5,7 +5,6 @@ use crate::system::System;
 use crate::system::transport::Process;
 use crate::xen::{self, MonitorState};
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 /// One `xl` process. During a reboot, or a start with pygrub, the same `xl` calls the script
 /// several times, so its identity shows which calls belong together.
@@ -20,13 +19,13 @@ impl XlProcess {
     /// The `xl` that has called this script. `None` under xend, where udev runs the scripts, and
     /// under libvirt.
     pub(super) fn parent(system: &dyn System) -> Option<XlProcess> {
-        let this = Process::parse(&read_text_or_empty(system, "/proc/self/stat"))?;
+        let this = Process::parse(&system.read_text_or_empty("/proc/self/stat"))?;
         XlProcess::with_pid(system, this.parent)
     }
 
     /// The process with this pid, if it is an `xl` and no zombie.
     fn with_pid(system: &dyn System, pid: u32) -> Option<XlProcess> {
-        let process = Process::parse(&read_text_or_empty(system, &format!("/proc/{pid}/stat")))?;
+        let process = Process::parse(&system.read_text_or_empty(&format!("/proc/{pid}/stat")))?;
         let started = process.started;
         (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
     }
@@ -47,14 +46,14 @@ impl XlProcess {
 /// Whether another host is connected to xend's relocation server. That is the sign of a migration
 /// to this host, because xend gives an arriving domain no special name.
 pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
-    let config = read_text_or_empty(system, "/etc/xen/xend-config.sxp");
+    let config = system.read_text_or_empty("/etc/xen/xend-config.sxp");
     let ports = [
         xend_port(&config, "(xend-relocation-port").unwrap_or(8002),
         xend_port(&config, "(xend-relocation-ssl-port").unwrap_or(8003),
     ];
     // /proc/net/tcp has the ports in hex, at the end of each address.
     let address_endings = ports.map(|port| format!(":{port:04X}"));
-    for line in read_text_or_empty(system, "/proc/net/tcp").lines() {
+    for line in system.read_text_or_empty("/proc/net/tcp").lines() {
         // The columns are: number, local address, remote address, state. 01 is ESTABLISHED.
         if let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
             && address_endings.iter().any(|ending| local.ends_with(ending))
@@ -69,10 +68,4 @@ pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
 fn xend_port(config: &str, key: &str) -> Option<u16> {
     let rest = config.lines().find_map(|l| l.trim().strip_prefix(key))?;
     rest.split(')').next()?.trim().parse().ok()
-}
-
-/// The text of a file; empty if it cannot be read.
-pub(super) fn read_text_or_empty(system: &dyn System, path: &str) -> String {
-    let bytes = system.read(Path::new(path)).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
 }

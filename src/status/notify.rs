@@ -41,8 +41,7 @@ pub(super) fn notify(
     result: &CommandResult,
 ) {
     let system = context.system;
-    let before = system.read(Path::new(NOTIFIED_FILE)).unwrap_or_default();
-    let before = String::from_utf8_lossy(&before).into_owned();
+    let before = system.read_text_or_empty(NOTIFIED_FILE);
     let reported_keys: BTreeSet<&str> = before.lines().collect();
     let alarms = report.alarms();
     let problems = report.problems.iter().chain(&alarms);

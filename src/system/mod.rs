@@ -208,6 +208,16 @@ pub trait System {
     /// of [`System::list`] and [`System::replace`] do not name the path.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
 
+    /// Like [`System::read`], for a text. Bytes that are not UTF-8 are replaced.
+    fn read_text(&self, path: &str) -> io::Result<String> {
+        Ok(String::from_utf8_lossy(&self.read(Path::new(path))?).into_owned())
+    }
+
+    /// For a file that says the same whether it is empty, missing or unreadable.
+    fn read_text_or_empty(&self, path: &str) -> String {
+        self.read_text(path).unwrap_or_default()
+    }
+
     /// Reads standard input to its end. More than `limit` bytes are an error.
     fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
         let _ = limit;

@@ -7,7 +7,6 @@
 use crate::core::words::xen::Toolstack;
 use crate::system::System;
 use crate::xen::XenInfo;
-use std::path::Path;
 
 /// How many MiB of its unused memory Domain-0 keeps free. xl itself takes no such care: it shrinks
 /// Domain-0 down to 128 MiB, however much of its memory is in use.
@@ -24,10 +23,7 @@ pub(crate) fn spare_memory(
     info: &XenInfo,
     dom0_mib: u64,
 ) -> u64 {
-    let text = |path: &str| {
-        let bytes = system.read(Path::new(path)).ok()?;
-        Some(String::from_utf8_lossy(&bytes).into_owned())
-    };
+    let text = |path: &str| system.read_text(path).ok();
     // The size below which Domain-0 must not shrink. `None`: it does not shrink at all.
     let floor = match toolstack {
         Toolstack::Xl => {

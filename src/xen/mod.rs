@@ -129,8 +129,7 @@ pub fn version(system: &dyn System) -> Option<String> {
 /// Whether this is Xen on ARM. Xen's capabilities are read from sysfs, so that no program has to be
 /// started.
 pub(crate) fn is_arm(system: &dyn System) -> bool {
-    let caps = system.read(Path::new("/sys/hypervisor/properties/capabilities"));
-    let caps = String::from_utf8_lossy(&caps.unwrap_or_default()).into_owned();
+    let caps = system.read_text_or_empty("/sys/hypervisor/properties/capabilities");
     caps.contains("-aarch64") || caps.contains("-armv7l")
 }
 

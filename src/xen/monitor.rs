@@ -15,7 +15,6 @@
 use crate::core::snapshot::Crash;
 use crate::core::words::xen::Domain;
 use crate::system::System;
-use std::path::Path;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
 pub(crate) fn has_lost_monitor(system: &dyn System, domain: &Domain) -> bool {
@@ -47,7 +46,7 @@ fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
 /// The crash of the domain that last arrived by a migration under this name, if it has crashed or
 /// was ended by its watchdog. Each arrival begins a new log.
 pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
-    let log = read_or_empty(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
+    let log = system.read_text_or_empty(&format!("/var/log/xen/xl-{name}--incoming.log"));
     let (_, rest) = log.split_once("(domid ")?;
     let (domid, rest) = rest.split_once(") to die [pid ")?;
     let (pid, rest) = rest.split_once(']')?;
@@ -91,14 +90,15 @@ pub(crate) fn has_waiting_monitor(system: &dyn System, name: &str) -> bool {
             return false;
         };
         // The log may have grown since it was read, so only the beginning is compared.
-        is_xl(system, pid) && read_or_empty(system, &format!("/proc/{pid}/fd/2")).starts_with(log)
+        let stderr = format!("/proc/{pid}/fd/2");
+        is_xl(system, pid) && system.read_text_or_empty(&stderr).starts_with(log)
     })
 }
 
 /// What this `xl` is doing. `None`: it is no monitor, or its log cannot be read. The log is its
 /// standard error, so it is found without the domU's name, and after it has been rotated.
 pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorState> {
-    let (writer, state) = last_state(&read_or_empty(system, &format!("/proc/{pid}/fd/2")))?;
+    let (writer, state) = last_state(&system.read_text_or_empty(&format!("/proc/{pid}/fd/2")))?;
     (writer == pid).then_some(state)
 }
 
@@ -122,16 +122,12 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
 /// while it was called `web--incoming`.
 fn logs(system: &dyn System, name: &str) -> [String; 2] {
     ["", "--incoming"]
-        .map(|suffix| read_or_empty(system, &format!("/var/log/xen/xl-{name}{suffix}.log")))
+        .map(|suffix| system.read_text_or_empty(&format!("/var/log/xen/xl-{name}{suffix}.log")))
 }
 
 fn is_xl(system: &dyn System, pid: u32) -> bool {
-    read_or_empty(system, &format!("/proc/{pid}/comm")).trim_end() == "xl"
-}
-
-fn read_or_empty(system: &dyn System, path: &str) -> String {
-    let bytes = system.read(Path::new(path)).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
+    let name = system.read_text_or_empty(&format!("/proc/{pid}/comm"));
+    name.trim_end() == "xl"
 }
 
 #[cfg(test)]

@@ -270,14 +270,12 @@ fn whole_device(system: &dyn System, partition: &str) -> Option<String> {
 /// The text of a block device's file in sysfs, such as `size` or `dm/name`.
 fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
     let path = format!("{BLOCK}/{device}/{name}");
-    let bytes = system.read(Path::new(&path)).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text = system.read_text(&path).ok()?;
     Some(text.trim_end_matches('\n').to_string())
 }
 
 fn mounts(system: &dyn System) -> Vec<Mount> {
-    let table = system.read(Path::new("/proc/self/mountinfo"));
-    let table = String::from_utf8_lossy(&table.unwrap_or_default()).into_owned();
+    let table = system.read_text_or_empty("/proc/self/mountinfo");
     table.lines().filter_map(Mount::of_line).collect()
 }
 

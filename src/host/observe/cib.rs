@@ -6,7 +6,6 @@ use crate::msg;
 use crate::system::{Call, CallError, System};
 use roxmltree::{Document, Node};
 use std::io::ErrorKind;
-use std::path::Path;
 use std::time::Duration;
 
 /// Where the CIB is stored. The second path is that of versions before 1.1.
@@ -66,12 +65,11 @@ fn read_file<T>(
     parse: impl Fn(&str) -> Result<Vec<T>, String>,
 ) -> Result<Vec<T>, UnreadableCib> {
     for path in PATHS {
-        let bytes = match system.read(Path::new(path)) {
-            Ok(bytes) => bytes,
-            Err(why) if why.kind() == ErrorKind::NotFound => continue,
+        match system.read_text(path) {
+            Ok(text) => return parse(&text).map_err(|why| (path, why)),
+            Err(why) if why.kind() == ErrorKind::NotFound => {}
             Err(why) => return Err((path, why.to_string())),
-        };
-        return parse(&String::from_utf8_lossy(&bytes)).map_err(|why| (path, why));
+        }
     }
     Ok(vec![])
 }

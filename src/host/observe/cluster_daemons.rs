@@ -1,6 +1,6 @@
 //! Asks the daemons of our cluster on this host: Corosync, corosync-qdevice and sbd.
 
-use super::cluster_installation::{SBD_PID, text_of, watchdog_device};
+use super::cluster_installation::{SBD_PID, watchdog_device};
 use super::cluster_status::{TOOL_LIMIT, run_tool};
 use crate::core::cluster::config::ClusterConfig;
 use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER, voting_ids};
@@ -61,7 +61,7 @@ pub(crate) fn qdevice(system: &dyn System) -> QdeviceDaemon {
 
 /// Opening the device arms it. sysfs would not tell for all drivers, such as IPMI's.
 fn has_armed_watchdog(system: &dyn System) -> bool {
-    let Ok(pid) = text_of(system, SBD_PID).trim().parse::<u32>() else {
+    let Ok(pid) = system.read_text_or_empty(SBD_PID).trim().parse::<u32>() else {
         return false;
     };
     let Ok(device) = system.resolve(Path::new(&watchdog_device(system).path)) else {

@@ -29,7 +29,7 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemon
         changed_watchdog: watchdog.and_then(|it| {
             it.change(
                 &watchdog_identity(system, &it),
-                &text_of(system, MODULES_FILE),
+                &system.read_text_or_empty(MODULES_FILE),
             )
         }),
         has_softdog: config.has_watchdog && has_softdog(system),
@@ -46,13 +46,13 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemon
 
 /// Whether repeating the set-up would change the configuration of this host.
 fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
-    if text_of(system, COROSYNC_CONF) != config.corosync_conf() {
+    if system.read_text_or_empty(COROSYNC_CONF) != config.corosync_conf() {
         return true;
     }
     if !config.has_watchdog {
         return false;
     }
-    let cib = text_of(system, CIB);
+    let cib = system.read_text_or_empty(CIB);
     !(sbd_settings(system).has_our_values(config.watchdog_seconds())
         && exists(system, SBD_LINK)
         && exists(system, MODULES_FILE)
@@ -61,7 +61,7 @@ fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
 }
 
 pub(crate) fn sbd_settings(system: &dyn System) -> SbdSettings {
-    SbdSettings(text_of(system, SBD_SETTINGS))
+    SbdSettings(system.read_text_or_empty(SBD_SETTINGS))
 }
 
 pub(crate) fn has_softdog(system: &dyn System) -> bool {
@@ -80,7 +80,8 @@ pub(crate) fn uses_sbd_without_disk(system: &dyn System) -> bool {
 pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
     let path = sbd_settings(system).device().to_string();
     let folder = sysfs_folder(&path);
-    let driver = if text_of(system, &format!("{folder}/identity")).trim() == XEN_DRIVER {
+    let identity = system.read_text_or_empty(&format!("{folder}/identity"));
+    let driver = if identity.trim() == XEN_DRIVER {
         Some(XEN_DRIVER.to_string())
     } else {
         let module = system.resolve(Path::new(&format!("{folder}/device/driver/module")));
@@ -97,7 +98,7 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
 }
 
 pub(crate) fn watchdog_identity(system: &dyn System, device: &WatchdogDevice) -> String {
-    let text = text_of(system, &format!("{}/identity", sysfs_folder(&device.path)));
+    let text = system.read_text_or_empty(&format!("{}/identity", sysfs_folder(&device.path)));
     text.trim().to_string()
 }
 
@@ -107,10 +108,6 @@ fn sysfs_folder(watchdog: &str) -> String {
         name => name,
     };
     format!("/sys/class/watchdog/{name}")
-}
-
-pub(super) fn text_of(system: &dyn System, path: &str) -> String {
-    String::from_utf8_lossy(&system.read(Path::new(path)).unwrap_or_default()).into_owned()
 }
 
 fn exists(system: &dyn System, path: &str) -> bool {

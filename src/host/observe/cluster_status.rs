@@ -16,7 +16,6 @@ use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
 use std::io::ErrorKind;
-use std::path::Path;
 use std::time::Duration;
 
 /// The time limit for each call of Pacemaker's other tools. It is short, because DRBD waits for its
@@ -87,9 +86,9 @@ pub(crate) fn attributes(system: &dyn System) -> Result<NodeAttributes, Message>
 /// The attributes as Pacemaker has last saved them here, for while it is stopped. `None`: the file
 /// is damaged.
 pub(crate) fn stored_attributes(system: &dyn System) -> Option<NodeAttributes> {
-    match system.read(Path::new(cluster_installation::CIB)) {
+    match system.read_text(cluster_installation::CIB) {
         Err(why) if why.kind() == ErrorKind::NotFound => Some(NodeAttributes::default()),
-        bytes => NodeAttributes::parse(&String::from_utf8_lossy(&bytes.ok()?)),
+        text => NodeAttributes::parse(&text.ok()?),
     }
 }
 
@@ -110,8 +109,7 @@ pub(crate) fn run_tool(
 
 /// What `setup ALL --cluster` has installed here. This runs no program.
 pub(crate) fn our_config(system: &dyn System) -> Option<ClusterConfig> {
-    let bytes = system.read(Path::new(COROSYNC_CONF)).ok()?;
-    ClusterConfig::parse(&String::from_utf8_lossy(&bytes))
+    ClusterConfig::parse(&system.read_text(COROSYNC_CONF).ok()?)
 }
 
 /// The hosts of our cluster. A host stays a member after its last disk has moved away.

@@ -21,7 +21,7 @@ pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     if starts_at_boot(system, &["pacemaker"]) == Some(true) {
         return None;
     }
-    let script = read_text(system, "/etc/init.d/xendomains").unwrap_or_default();
+    let script = system.read_text_or_empty("/etc/init.d/xendomains");
     // The script for OpenRC, as on Alpine and Gentoo, stops only the domUs that it has started.
     if script.starts_with("#!/sbin/openrc-run") || script.starts_with("#!/sbin/runscript") {
         return (!has_local_shutdown(system)).then_some(NoShutdownReason::OpenRc);
@@ -29,7 +29,7 @@ pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     // Without a file with the settings of xendomains, nothing can be told.
     let (file, settings) = SETTINGS_FILES
         .into_iter()
-        .find_map(|file| Some((file, read_text(system, file)?)))?;
+        .find_map(|file| Some((file, system.read_text(file).ok()?)))?;
     if let Some(command) = command_to_enable(system) {
         return Some(NoShutdownReason::Disabled(command));
     }
@@ -69,11 +69,6 @@ fn has_local_shutdown(system: &dyn System) -> bool {
     names
         .iter()
         .filter(|name| name.ends_with(".stop"))
-        .filter_map(|name| read_text(system, &format!("{OPENRC_LOCAL}/{name}")))
+        .filter_map(|name| system.read_text(&format!("{OPENRC_LOCAL}/{name}")).ok())
         .any(|script| script.contains("xl shutdown"))
-}
-
-fn read_text(system: &dyn System, path: &str) -> Option<String> {
-    let bytes = system.read(Path::new(path)).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -170,8 +170,7 @@ fn why_asker_is_unreachable(
 }
 
 fn peers_with_several_keys(system: &dyn System) -> Vec<HostName> {
-    let text = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
-    login::peers_with_several_keys(&String::from_utf8_lossy(&text))
+    login::peers_with_several_keys(&system.read_text_or_empty(AUTHORIZED_KEYS))
 }
 
 /// Whether a change of the state file would fail. This writes nothing.
@@ -180,8 +179,7 @@ pub(crate) fn is_etc_xen_unwritable(system: &dyn System) -> bool {
 }
 
 fn is_read_only(system: &dyn System, path: &str) -> bool {
-    let bytes = system.read(Path::new("/proc/mounts")).unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes).into_owned();
+    let text = system.read_text_or_empty("/proc/mounts");
     let mounts = text.lines().filter_map(|line| {
         let words: Vec<&str> = line.split(' ').collect();
         let [_device, mount_point, _type, options, ..] = words[..] else {
@@ -228,7 +226,7 @@ fn bridges_without_uplink(bridges: &Bridges) -> Vec<String> {
 
 /// A boolean parameter of a kernel module.
 fn boolean_parameter(system: &dyn System, path: &str) -> Option<bool> {
-    match String::from_utf8_lossy(&system.read(Path::new(path)).ok()?).trim() {
+    match system.read_text(path).ok()?.trim() {
         "Y" | "1" => Some(true),
         "N" | "0" => Some(false),
         _ => None,

@@ -3,12 +3,11 @@
 use crate::core::words::names::{BadName, HostName};
 use crate::host::observe::inspect::InspectError;
 use crate::system::{Call, System};
-use std::path::Path;
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
 pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
-    let name = match system.read(Path::new("/proc/sys/kernel/hostname")) {
-        Ok(name) => String::from_utf8_lossy(&name).into_owned(),
+    let name = match system.read_text("/proc/sys/kernel/hostname") {
+        Ok(name) => name,
         // With `--root` there may be no `/proc`.
         Err(_) => {
             let output = system.run(&Call::new("hostname", [] as [&str; 0]));
@@ -34,8 +33,7 @@ pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
 
 /// The full name, if `/etc/hosts` has it. That saves running `hostname -f`.
 fn in_hosts(system: &dyn System, host: &HostName) -> Option<String> {
-    let hosts = system.read(Path::new("/etc/hosts")).ok()?;
-    name_in(&String::from_utf8_lossy(&hosts), host)
+    name_in(&system.read_text("/etc/hosts").ok()?, host)
 }
 
 /// The canonical name of `host` in the text of `/etc/hosts`: the first name in the first line that

@@ -10,7 +10,6 @@ use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
-use std::path::Path;
 
 /// How the names of the scopes begin that this program makes for the processes of domUs.
 pub(crate) const OWN_SCOPE_PREFIX: &str = "xen-drbd-domu-";
@@ -28,9 +27,8 @@ const HARMLESS_UNITS: [&str; 5] = [
 /// Whether systemd may kill a process with the unit in which it was started: a login session, a
 /// timer's service, cron. `process` is a pid, or `self`.
 pub(crate) fn ends_with_its_unit(system: &dyn System, process: &str) -> bool {
-    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
-    let groups = groups.unwrap_or_default();
-    unit_of(&String::from_utf8_lossy(&groups))
+    let groups = system.read_text_or_empty(&format!("/proc/{process}/cgroup"));
+    unit_of(&groups)
         .is_some_and(|unit| !unit.starts_with(OWN_SCOPE_PREFIX) && !HARMLESS_UNITS.contains(&unit))
 }
 
@@ -44,8 +42,8 @@ fn unit_of(groups: &str) -> Option<&str> {
 
 /// Whether a process belongs to a login session. `process` is a pid, or `self`.
 pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
-    let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
-    groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))
+    let groups = system.read_text_or_empty(&format!("/proc/{process}/cgroup"));
+    groups.contains(":/user.slice/")
 }
 
 /// The pids of the `xl` that monitors a domain, if that is in a login session.

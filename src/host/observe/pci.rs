@@ -33,8 +33,8 @@ fn model_at(system: &dyn System, address: &str) -> std::io::Result<String> {
         .find(|name| name.ends_with(&format!(":{address}")))
         .ok_or(ErrorKind::NotFound)?;
     let read = |file: &str| {
-        let bytes = system.read(Path::new(&format!("{FOLDER}/{name}/{file}")));
-        bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_string())
+        let text = system.read_text(&format!("{FOLDER}/{name}/{file}"));
+        text.map(|text| text.trim().to_string())
     };
     Ok(format!("{}:{}", read("vendor")?, read("device")?))
 }

@@ -13,7 +13,6 @@ use crate::host::store::declared::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{power_tab, settings};
 use crate::system::System;
-use std::path::Path;
 
 pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> Readiness {
     let settings = settings::read_without_warnings(system, SettingsFile::Migrate);
@@ -27,8 +26,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
         readiness.table_fault = Some(StoredNote::of(&note));
         PowerTable::default()
     });
-    let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
-    let keys = String::from_utf8_lossy(&keys);
+    let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     let (checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
 
     for host in members {

@@ -190,8 +190,7 @@ fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> 
 fn setting(system: &dyn System, name: &str) -> Option<Setting> {
     let mut found = Vec::new();
     for file in SETTINGS_FILES {
-        let bytes = system.read(Path::new(file)).unwrap_or_default();
-        if let Some(value) = shell_value(&String::from_utf8_lossy(&bytes), name) {
+        if let Some(value) = shell_value(&system.read_text_or_empty(file), name) {
             let value = value.to_string();
             found.push(Setting { file, value });
         }

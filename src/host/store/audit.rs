@@ -17,7 +17,6 @@ use crate::system::System;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
 use std::io::ErrorKind;
-use std::path::Path;
 use std::str::FromStr;
 
 /// A file that has failed the audit, because it is damaged or cannot be read.
@@ -81,8 +80,8 @@ impl<'a> FileAudit<'a> {
         path: &str,
         fault: impl Fn(&str) -> Option<Message>,
     ) {
-        let why = match self.system.read(Path::new(path)) {
-            Ok(bytes) => fault(&String::from_utf8_lossy(&bytes)),
+        let why = match self.system.read_text(path) {
+            Ok(text) => fault(&text),
             Err(why) if why.kind() == ErrorKind::NotFound => None,
             Err(why) => Some(why.into()),
         };

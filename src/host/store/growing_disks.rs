@@ -15,7 +15,6 @@ use crate::host::store::disk_jobs;
 use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const FOLDER: &str = "/var/lib/xen-migrate/growing";
@@ -37,10 +36,7 @@ struct SignsOfAttach {
 
 impl SignsOfAttach {
     fn read(system: &dyn System, minor: u32) -> SignsOfAttach {
-        let text = |path: &str| {
-            let bytes = system.read(Path::new(path)).unwrap_or_default();
-            String::from_utf8_lossy(&bytes).into_owned()
-        };
+        let text = |path: &str| system.read_text_or_empty(path);
         SignsOfAttach {
             boot: text(BOOT_ID),
             size_note: text(&format!("/var/lib/drbd/drbd-minor-{minor}.lkbd")),

@@ -155,10 +155,9 @@ pub(crate) fn worker_options(context: Context<'_>) -> Vec<String> {
 
 /// The text of the history. It is empty if there is no file yet.
 pub(crate) fn read(system: &dyn System) -> io::Result<String> {
-    match system.read(Path::new(PATH)) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+    match system.read_text(PATH) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-        Err(why) => Err(why),
+        read => read,
     }
 }
 

@@ -37,8 +37,8 @@ pub(crate) fn description(system: &dyn System) -> Option<String> {
 /// Whether the maintenance is known to last longer than this time from now. This only serves a
 /// warning, so it is false if the end cannot be read.
 pub(crate) fn lasts_longer_than(system: &dyn System, time: Duration) -> bool {
-    let text = system.read(Path::new(PATH)).unwrap_or_default();
-    parse_end_time(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
+    let text = system.read_text_or_empty(PATH);
+    parse_end_time(&text).is_some_and(|until| until > system.now() + time)
 }
 
 /// The end of the maintenance, which is the first word of the file's text.

@@ -83,8 +83,8 @@ impl Evacuee {
 impl EvacuatedDomus {
     /// Reads the list. A missing file is an empty list.
     pub(crate) fn read(system: &dyn System) -> Result<EvacuatedDomus, Failure> {
-        match system.read(Path::new(PATH)) {
-            Ok(bytes) => Ok(EvacuatedDomus::parse(&String::from_utf8_lossy(&bytes))),
+        match system.read_text(PATH) {
+            Ok(text) => Ok(EvacuatedDomus::parse(&text)),
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(EvacuatedDomus::default()),
             Err(why) => Err(Failure::new(
                 Exit::Failed,

@@ -15,7 +15,7 @@ use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
 use crate::host::start_facts;
 use crate::host::store::{autostart_files, domu_lock, status_file};
-use crate::hotplug::caller::{self, XlProcess};
+use crate::hotplug::caller::XlProcess;
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
@@ -140,7 +140,7 @@ impl<'a> NewDisk<'a> {
 
     /// Fails if Dom0 has mounted the device, in a mode that conflicts with that of this disk.
     fn check_not_mounted(&self) -> Result<(), Message> {
-        let mounts = caller::read_text_or_empty(self.system, "/proc/self/mountinfo");
+        let mounts = self.system.read_text_or_empty("/proc/self/mountinfo");
         let mounted = dom0_mount_mode(&mounts, self.minor);
         if mounted.is_none_or(|mode| self.backend.mode.is_compatible_with(mode)) {
             return Ok(());

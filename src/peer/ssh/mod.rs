@@ -62,9 +62,8 @@ pub(crate) fn has_key(system: &dyn System, host: &HostName) -> bool {
 /// Whether the migration key has a passphrase. Nobody could type it, and ssh would only say
 /// "Permission denied".
 pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
-    system
-        .read(Path::new(&key_path(host)))
-        .is_ok_and(|bytes| is_encrypted(&String::from_utf8_lossy(&bytes)))
+    let key = system.read_text(&key_path(host));
+    key.is_ok_and(|text| is_encrypted(&text))
 }
 
 /// Whether a private key has a passphrase. OpenSSH's own format begins with the name of the cipher
@@ -172,8 +171,7 @@ fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
 
 /// Whether [`SSH_CONFIG`] sets the ciphers for this peer, or may.
 fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
-    let config = system.read(Path::new(SSH_CONFIG)).unwrap_or_default();
-    let config = String::from_utf8_lossy(&config).to_ascii_lowercase();
+    let config = system.read_text_or_empty(SSH_CONFIG).to_ascii_lowercase();
     if !config.contains("ciphers") && !config.contains("include") {
         return false;
     }

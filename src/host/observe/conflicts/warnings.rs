@@ -177,9 +177,8 @@ fn waiting_drbdadm(system: &dyn System) -> Option<String> {
         .into_iter()
         .filter(|name| name.bytes().all(|b| b.is_ascii_digit()));
     let proc_file_has = |pid: &str, file: &str, word: &str| {
-        system
-            .read(Path::new(&format!("/proc/{pid}/{file}")))
-            .is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(word))
+        let text = system.read_text_or_empty(&format!("/proc/{pid}/{file}"));
+        text.contains(word)
     };
     pids.find(|pid| {
         proc_file_has(pid, "comm", "drbdadm") && proc_file_has(pid, "cmdline", "wait-con-int")

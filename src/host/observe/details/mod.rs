@@ -84,8 +84,7 @@ fn cpu_digest(system: &dyn System) -> Option<String> {
         "microcode",
         "flags",
     ];
-    let bytes = system.read(Path::new("/proc/cpuinfo")).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text = system.read_text("/proc/cpuinfo").ok()?;
     let mut digest = Sha256::new();
     for line in text.lines().take_while(|line| !line.is_empty()) {
         if line

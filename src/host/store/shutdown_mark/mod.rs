@@ -81,8 +81,7 @@ pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
 /// Whether this host was emptied only minutes ago, so that the `migrate ALL` of another host must
 /// not send its domUs here.
 pub(crate) fn was_just_emptied(system: &dyn System) -> bool {
-    let text = system.read(Path::new(EMPTIED)).unwrap_or_default();
-    let emptied_at = humantime::parse_rfc3339(String::from_utf8_lossy(&text).trim());
+    let emptied_at = humantime::parse_rfc3339(system.read_text_or_empty(EMPTIED).trim());
     emptied_at.is_ok_and(|emptied_at| system.now() < emptied_at + JUST_EMPTIED)
 }
 
