@@ -68,14 +68,14 @@ impl<'a> Throttle<'a> {
         self.record = Some(record);
         // If `set_cap` fails, it is not known which cap is in force.
         self.last_set = None;
-        scheduler::set_cap(self.system, scheduler, self.domain_id, cap).map_err(xen_error)?;
+        scheduler::set_cap(self.system, scheduler, self.domain_id, cap)?;
         self.last_set = Some(cap);
         Ok(slowdown)
     }
 
     /// The record for a domain that still has its own cap.
     fn first_record(&self) -> Result<CapRecord, Message> {
-        let found = scheduler::scheduler_and_cap(self.system, self.domain_id).map_err(xen_error)?;
+        let found = scheduler::scheduler_and_cap(self.system, self.domain_id)?;
         let (scheduler, original_cap) =
             found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
         Ok(CapRecord {
@@ -104,8 +104,7 @@ impl<'a> Throttle<'a> {
             record.scheduler,
             self.domain_id,
             record.original_cap,
-        )
-        .map_err(xen_error)?;
+        )?;
         // From now on, `lift_leftover_cap` takes any cap of this domain for the operator's.
         record.is_lifted = true;
         caps::record(&self.domu).save_or_log(self.system, record);
@@ -131,7 +130,7 @@ impl<'a> Throttle<'a> {
         };
         let read = || scheduler::cap(self.system, record.scheduler, self.domain_id);
         // A failed read is tried once more.
-        let cap = read().or_else(|_| read()).map_err(xen_error)?;
+        let cap = read().or_else(|_| read())?;
         if cap != last_set {
             record.original_cap = cap;
             caps::record(&self.domu).save_or_log(self.system, record);
@@ -151,7 +150,7 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
     };
     let mut was_left = false;
     let mut has_seen_built_domain = false;
-    for domain in xen::domains(system, Toolstack::Xl).map_err(xen_error)? {
+    for domain in xen::domains(system, Toolstack::Xl)? {
         let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away_name();
         if !is_of_domu || domain.state.dying {
             continue;
@@ -173,14 +172,14 @@ fn lift_cap_if_ours(
     domain_id: u32,
 ) -> Result<bool, Message> {
     // The scheduler is read again, because the domain may have been moved to another CPU pool.
-    let found = scheduler::scheduler_and_cap(system, domain_id).map_err(xen_error)?;
+    let found = scheduler::scheduler_and_cap(system, domain_id)?;
     let Some((scheduler, cap)) = found else {
         return Ok(false);
     };
     if !record.is_leftover_cap(domain_id, cap) {
         return Ok(false);
     }
-    scheduler::set_cap(system, scheduler, domain_id, record.original_cap).map_err(xen_error)?;
+    scheduler::set_cap(system, scheduler, domain_id, record.original_cap)?;
     Ok(true)
 }
 
@@ -193,8 +192,4 @@ fn is_built(domain: &Domain, record: &CapRecord, had_our_cap: bool) -> bool {
     // A paused domain is known to be built if it is the one that was slowed, or has got our cap.
     let is_paused = domain.state.paused && domain.state.shutdown.is_none();
     is_paused && (record.id == domain.id || had_our_cap)
-}
-
-fn xen_error(why: xen::XenError) -> Message {
-    Message::plain(why.to_string())
 }

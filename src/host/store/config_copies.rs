@@ -13,6 +13,7 @@ use crate::core::stored::notes::ReceivedConfig;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
+use crate::host::act::services::{delete, exists, read};
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::store::domu_notes;
@@ -70,12 +71,12 @@ pub(crate) fn save_offer(
 }
 
 pub(crate) fn has_copy(system: &dyn System, domu: &DomuName) -> bool {
-    system.access(Path::new(&copy_path(domu))).is_ok()
+    exists(system, &copy_path(domu))
 }
 
 /// Whether a config waits for `check --replace-config`.
 pub(crate) fn has_offer(system: &dyn System, domu: &DomuName) -> bool {
-    system.access(Path::new(&offer_path(domu))).is_ok()
+    exists(system, &offer_path(domu))
 }
 
 /// Removes the offer, if there is one. This is for when the peer's config has the same settings as
@@ -111,10 +112,8 @@ fn save(
 /// a config. The text is kept, because the home may have lost its file by accident.
 pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = copy_path(domu);
-    match system.read(Path::new(&path)) {
-        Ok(text) => system.replace(Path::new(&hidden_path(domu)), &text)?,
-        Err(why) if why.kind() == std::io::ErrorKind::NotFound => {}
-        Err(why) => return Err(msg!("{}: {}", path, why)),
+    if let Some(text) = read(system, &path)? {
+        system.replace(Path::new(&hidden_path(domu)), &text)?;
     }
     system.remove(Path::new(&path))?;
     domu_notes::set_received_config(system, domu, None)
@@ -124,14 +123,13 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
 /// is the offer. It is the copy if it has arrived before the operator wrote a config here.
 pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
     let mut paths = [offer_path(domu), copy_path(domu)].into_iter();
-    paths.find(|path| system.access(Path::new(path)).is_ok())
+    paths.find(|path| exists(system, path))
 }
 
 /// Removes the copy, the offer and the hidden file, and clears the note of the received config.
 pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     for path in [copy_path(domu), offer_path(domu), hidden_path(domu)] {
-        let removed = system.remove(Path::new(&path));
-        removed.map_err(|why| msg!("{}: {}", path, why))?;
+        delete(system, &path)?;
     }
     domu_notes::set_received_config(system, domu, None)
 }

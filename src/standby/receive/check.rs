@@ -12,6 +12,7 @@ use crate::core::stored::domu_list::{ConfigTexts, ListedDomu};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::xen::Toolstack;
+use crate::host::act::services::write;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::msg;
 use std::collections::BTreeMap;
@@ -104,8 +105,7 @@ impl Standby<'_> {
         let (mut domus, mut files) = (Vec::new(), Vec::new());
         for (domu, bytes) in texts {
             let path = format!("{INCOMING_FOLDER}/{domu}.cfg");
-            let written = self.system.replace(Path::new(&path), &bytes);
-            written.map_err(|why| msg!("{}: {}", path, why))?;
+            write(self.system, &path, &bytes)?;
             domus.push(domu);
             files.push(ConfigText { path, bytes });
         }

@@ -5,7 +5,7 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
-use crate::msg;
+use crate::host::act::services::write;
 use crate::system::{Console, System, To};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -59,9 +59,7 @@ pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
 
 pub(crate) fn save_boot_state(system: &dyn System, boot_state: &BootState) -> Result<(), Message> {
     let text = serde_json::to_string(boot_state)?;
-    system
-        .replace(Path::new(BOOT_STATE_FILE), text.as_bytes())
-        .map_err(|why| msg!("{}: {}", BOOT_STATE_FILE, why))
+    write(system, BOOT_STATE_FILE, text.as_bytes())
 }
 
 /// Removes the domU's decision from the boot state, if `is_outdated` says so. Nothing is done while

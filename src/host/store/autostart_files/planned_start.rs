@@ -9,13 +9,13 @@ use crate::core::storage::DiskSnapshot;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
 use crate::core::words::xen::Toolstack;
+use crate::host::act::services::write;
 use crate::host::observe::config_search::domu_of_config;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
 use crate::xen::{self, ConfigError, XenError};
-use std::path::Path;
 
 /// The folder for the copies of configs from which domUs are created.
 const CHECKED_CONFIGS_FOLDER: &str = "/run/xen-drbd-auto";
@@ -160,9 +160,7 @@ pub(crate) fn copy_config(
     planned: &PlannedStart,
 ) -> Result<String, Message> {
     let path = format!("{CHECKED_CONFIGS_FOLDER}/{}.cfg", planned.domu);
-    system
-        .replace(Path::new(&path), &planned.bytes)
-        .map_err(|why| msg!("{}: {}", path, why))?;
+    write(system, &path, &planned.bytes)?;
     let path = system.real_path(&path);
     let config = xen::config(system, toolstack, &path)?;
     if config.name != planned.config.name || config.disks != planned.config.disks {
