@@ -173,9 +173,7 @@ pub(crate) fn record_daemon_stopped(context: Context<'_>) {
     let mut boot_state = autostart_files::boot_state(system, context.console);
     if boot_state.wants_a_daemon() {
         boot_state.daemon_stopped_at = Some(Moment::from(system.now()));
-        if let Err(why) = autostart_files::save_boot_state(system, &boot_state) {
-            system.log(&why.english());
-        }
+        system.log_error(autostart_files::save_boot_state(system, &boot_state));
     }
 }
 

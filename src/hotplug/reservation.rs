@@ -135,7 +135,5 @@ pub(super) fn end(resource: &LockedResource<'_>, minor: u32) {
     }
     let xl = XlProcess::parent(system);
     reservations.retain(|reservation| !reservation.is_for(xl, minor));
-    if let Err(why) = write(resource, &reservations) {
-        system.log(&why.english());
-    }
+    system.log_error(write(resource, &reservations));
 }

@@ -67,7 +67,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     for index in 0..records.len() {
         if is_our_turn(system, &status, &records[index], is_coordinator) {
             fail_over(context, &us, &mut records[index], is_coordinator);
-            log_error(system, fences::save(system, &records));
+            system.log_error(fences::save(system, &records));
         }
     }
     stalled_writes::decide_again(context, &us, &cluster_drbd::read(system, &us));
@@ -115,15 +115,8 @@ fn current_records(
         }
     }
     // A full `/run` must not keep the domUs down.
-    log_error(system, fences::save(system, &records));
+    system.log_error(fences::save(system, &records));
     Ok(records)
-}
-
-/// For a step without which the others are still worth doing.
-fn log_error(system: &dyn System, result: Result<(), Message>) {
-    if let Err(why) = result {
-        system.log(&why.english());
-    }
 }
 
 fn is_our_turn(
@@ -159,7 +152,7 @@ fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_c
     if is_coordinator && result.is_complete() {
         let noted = cluster_notes::note_failed_over(system, us, &record.host);
         record.is_done = noted.is_ok();
-        log_error(system, noted);
+        system.log_error(noted);
     }
     if !record.is_done {
         record.schedule_retry(now());

@@ -252,11 +252,8 @@ fn ask_peer(
     } else {
         remote.data_state(resource)
     };
-    if signs_of_life::record_if_responded(system, peer, &answer)
-        && !is_primary
-        && let Err(why) = heard_peers::save(system, resource, peer)
-    {
-        system.log(&why.english());
+    if signs_of_life::record_if_responded(system, peer, &answer) && !is_primary {
+        system.log_error(heard_peers::save(system, resource, peer));
     }
     if let Err(why) = &answer {
         if why.is_silence() && !is_primary && last_probes::is_in_use(system) {

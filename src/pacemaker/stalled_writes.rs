@@ -49,9 +49,7 @@ pub(super) fn decide_again(context: Context<'_>, us: &HostName, drbd: &DrbdState
             .all(|link| link.host().is_some_and(may_go_on_without))
         {
             let status = cluster_status::status(system).unwrap_or_default();
-            if let Err(why) = stall.end(system, us, &status) {
-                system.log(&why.english());
-            }
+            system.log_error(stall.end(system, us, &status));
         }
     }
 }

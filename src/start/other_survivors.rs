@@ -111,9 +111,7 @@ impl<'a> OtherSurvivors<'a> {
 
     /// Resyncs the connected disks that the promotion has left behind. An error is only logged.
     pub(super) fn finish(self, promoted: PromotionMethod) {
-        if let Err(why) = self.resync_connected_peers(promoted) {
-            self.system.log(&why.english());
-        }
+        self.system.log_error(self.resync_connected_peers(promoted));
     }
 
     fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {

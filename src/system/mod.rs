@@ -43,6 +43,7 @@ pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
+use crate::core::words::message::Message;
 pub use call::{
     Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, silence_limit_in_force,
 };
@@ -324,6 +325,13 @@ pub trait System {
 
     /// Writes a line to the system's log, for decisions that must be found later.
     fn log(&self, line: &str);
+
+    /// Logs the error of a step without which the others are still worth doing.
+    fn log_error(&self, result: Result<(), Message>) {
+        if let Err(why) = result {
+            self.log(&why.english());
+        }
+    }
 
     /// Whether what is printed goes into systemd's journal, as [`System::log`] does.
     fn prints_to_journal(&self) -> bool {

@@ -232,9 +232,7 @@ impl Daemon {
 /// Saves the time of the next turn in the boot state, and returns the wait until then.
 fn schedule_next_turn(system: &dyn System, mut round: Round, pause: Duration) -> AfterTurn {
     round.boot_state.next_check = Some(Moment::from(system.now() + pause));
-    if let Err(why) = autostart_files::save_boot_state(system, &round.boot_state) {
-        system.log(&why.english());
-    }
+    system.log_error(autostart_files::save_boot_state(system, &round.boot_state));
     AfterTurn::Wait {
         until: system.clock() + pause,
         watched: round.watched_resources,

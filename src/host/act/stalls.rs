@@ -66,10 +66,8 @@ pub(crate) fn end_after_fences(system: &dyn System, us: &HostName, drbd: &DrbdSt
         return;
     };
     for stall in stalls {
-        if stall.waits_only_for_dead(&status, &[])
-            && let Err(why) = stall.end(system, us, &status)
-        {
-            system.log(&why.english());
+        if stall.waits_only_for_dead(&status, &[]) {
+            system.log_error(stall.end(system, us, &status));
         }
     }
 }

@@ -18,9 +18,7 @@ use crate::system::System;
 /// responded. `sign` says how it did, for the log.
 pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
     last_probes::note_response(system, host);
-    if let Err(why) = dead_hosts::remove(system, host, sign) {
-        system.log(&why.english());
-    }
+    system.log_error(dead_hosts::remove(system, host, sign).map(drop));
 }
 
 /// Records the outcome of any request if it shows life, and returns whether it does.

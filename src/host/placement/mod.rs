@@ -188,10 +188,8 @@ fn save_on_peer(
 /// Of the domUs that were started here for their homes, forgets those that have left this host.
 pub(crate) fn end_starts_as_standby(system: &dyn System, has_left: impl Fn(&DomuName) -> bool) {
     for domu in domu_notes::started_as_standby(system) {
-        if has_left(&domu)
-            && let Err(why) = domu_notes::set_started_as_standby(system, &domu, false)
-        {
-            system.log(&why.english());
+        if has_left(&domu) {
+            system.log_error(domu_notes::set_started_as_standby(system, &domu, false));
         }
     }
 }

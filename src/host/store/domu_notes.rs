@@ -252,9 +252,7 @@ pub(crate) fn save_reported_abandoned_data(
     domu: &DomuName,
     old: &AbandonedData,
 ) {
-    if let Err(why) = save_abandoned_data(system, domu, old.clone()) {
-        system.log(&why.english());
-    }
+    system.log_error(save_abandoned_data(system, domu, old.clone()));
 }
 
 /// Forgets the abandoned data of one resource, because no disk has it any more. An error is only
@@ -268,9 +266,7 @@ pub(in crate::host) fn forget_abandoned_data_of(
         notes.abandoned.retain(|old| old.resource != *resource);
         notes.forks.retain(|it| it.common.resource != *resource);
     };
-    if let Err(why) = update(system, domu, forget) {
-        system.log(&why.english());
-    }
+    system.log_error(update(system, domu, forget));
 }
 
 /// Forgets all abandoned data, because the operator has had the domU started on it.
@@ -306,7 +302,5 @@ pub(in crate::host) fn set_fork(
         notes.forks.retain(|it| it.common.resource != *resource);
         notes.forks.extend(fork);
     });
-    if let Err(why) = saved {
-        system.log(&why.english());
-    }
+    system.log_error(saved);
 }

@@ -263,9 +263,7 @@ impl<T: Serialize> Record<T> {
     }
 
     pub(crate) fn save_or_log(&self, system: &dyn System, content: &T) {
-        if let Err(why) = self.save(system, content) {
-            system.log(&why.english());
-        }
+        system.log_error(self.save(system, content));
     }
 }
 

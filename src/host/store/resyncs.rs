@@ -24,7 +24,5 @@ pub(crate) fn stalled(system: &dyn System, replicas: &[Replica]) -> BTreeMap<Res
 /// Saves how far each resync has come, for a later `stalled`.
 pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
     let now = Moment::from(system.now());
-    if let Err(why) = RECORD.update(system, |all| *all = resync_progress(replicas, all, now)) {
-        system.log(&why.english());
-    }
+    system.log_error(RECORD.update(system, |all| *all = resync_progress(replicas, all, now)));
 }

@@ -38,7 +38,5 @@ pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
         all.retain(|old| old.resource != new.resource || !old.host.same_host(&new.host));
         all.push(new);
     });
-    if let Err(why) = saved {
-        system.log(&why.english());
-    }
+    system.log_error(saved);
 }

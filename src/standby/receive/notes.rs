@@ -35,9 +35,7 @@ impl Standby<'_> {
                 host: self.peer,
                 is_home_by_its_list: true,
             };
-            if let Err(why) = placement::record_here(system, &here, event) {
-                system.log(&why.english());
-            }
+            system.log_error(placement::record_here(system, &here, event));
         }
     }
 

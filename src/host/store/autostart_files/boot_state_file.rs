@@ -81,8 +81,6 @@ pub(crate) fn forget_decision_if(
         && let Some(mut boot_state) = read_if_outdated()
     {
         boot_state.forget(domu);
-        if let Err(why) = save_boot_state(system, &boot_state) {
-            system.log(&why.english());
-        }
+        system.log_error(save_boot_state(system, &boot_state));
     }
 }
