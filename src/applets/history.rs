@@ -115,10 +115,7 @@ fn records_of_fleet(
 /// a domU with a similar name.
 fn print_hint(context: Context<'_>, domu: &DomuName, domus_with_history: &[DomuName]) {
     if let Some(note) = fleet::redirect_to_right_host(context, domu) {
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Out, &note.what, &note.advice, indent);
+        context.print_with_advice(To::Out, &note.what, &note.advice);
     } else if let Some(advice) = did_you_mean(domu.as_str(), domus_with_history) {
         context.out(advice.to_message());
     }

@@ -27,7 +27,6 @@ use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
-use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 
 const TABLE_HEADER: &str =
@@ -83,7 +82,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     if !args.write {
         let write = OwnCommand::InitWrite.as_fix();
         let text = msg!("These entries are missing in {}.", migrate_tab::PATH);
-        console.print_with_advice(To::Err, &text, &[write], ADVICE_INDENT);
+        context.print_with_advice(To::Err, &text, &[write]);
         return Ok(exit);
     }
     add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
@@ -219,7 +218,7 @@ fn hosts_for_new_entry(
                 line
             ))
         };
-        console.print_with_advice(To::Err, &text, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Err, &text, &[advice]);
         return Ok(None);
     }
     // A domU that is in use on another host is left to `init` there. DRBD shows that for the
@@ -240,7 +239,7 @@ fn hosts_for_new_entry(
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = OwnCommand::Rebalance.to_string();
             let bring_home = Advice::If(msg!("it should go home"), command);
-            console.print_with_advice(To::Err, &text, &[bring_home], ADVICE_INDENT);
+            context.print_with_advice(To::Err, &text, &[bring_home]);
         }
         return Ok(None);
     }
@@ -291,9 +290,7 @@ fn print_next_steps(context: Context<'_>, us: &HostName) {
         steps.push(step(OwnCommand::SetupAll.to_string()));
         steps.push(step(OwnCommand::CheckSync.to_string()));
     }
-    context
-        .console
-        .print_with_advice(To::Err, &msg!("Next:"), &steps, ADVICE_INDENT);
+    context.print_with_advice(To::Err, &msg!("Next:"), &steps);
 }
 
 /// Creates the configs that the standbys have sent back, or without `--write` says that it could.
@@ -306,9 +303,7 @@ fn restore_configs(
         let failures = restoration.write_configs(context).map_err(failed)?;
         let again = [OwnCommand::InitWrite.as_fix_if(msg!("that is resolved"))];
         for why in &failures {
-            context
-                .console
-                .print_with_advice(To::Err, why, &again, ADVICE_INDENT);
+            context.print_with_advice(To::Err, why, &again);
         }
         if !failures.is_empty() {
             return Ok(Exit::PartlyFailed);
@@ -316,12 +311,7 @@ fn restore_configs(
     } else if !restoration.configs.is_empty() {
         let domus = join(restoration.configs.keys(), ", ");
         let text = msg!("These domUs have their current config elsewhere: {}", domus);
-        context.console.print_with_advice(
-            To::Err,
-            &text,
-            &[OwnCommand::InitWrite.as_fix()],
-            ADVICE_INDENT,
-        );
+        context.print_with_advice(To::Err, &text, &[OwnCommand::InitWrite.as_fix()]);
     }
     Ok(Exit::Done)
 }

@@ -20,7 +20,6 @@ use crate::host::observe::inspect::read_drbd_conf;
 use crate::host::store::{self, status_file};
 use crate::msg;
 use crate::peer::ssh;
-use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 use std::io;
 use std::path::Path;
@@ -123,9 +122,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
             OwnCommand::Setup(us.as_str())
         );
         let advice = Advice::If(msg!("the peers accept only that one"), replace_new_key);
-        context
-            .console
-            .print_with_advice(To::Err, &what, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Err, &what, &[advice]);
         return Ok(false);
     }
     // The private half comes last, so that a second run finishes an interrupted one.
@@ -172,9 +169,7 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
         );
         let command = format!("{} --renamed-from {old}", OwnCommand::Setup(us.as_str()));
         let advice = Advice::If(msg!("this host was renamed"), command);
-        context
-            .console
-            .print_with_advice(To::Warning, &what, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Warning, &what, &[advice]);
     }
 }
 
@@ -217,9 +212,7 @@ fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
             let (path, line) = (migrate_tab::PATH, entry.line);
             let what = msg!("{}:{} still names {}.", path, line, rename.old);
             let advice = Advice::Do(msg!("Write {} there.", rename.new));
-            context
-                .console
-                .print_with_advice(To::Err, &what, &[advice], ADVICE_INDENT);
+            context.print_with_advice(To::Err, &what, &[advice]);
         }
     }
 }

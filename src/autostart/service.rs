@@ -188,9 +188,7 @@ pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     if !will_recheck {
         return start(context, RoundTrigger::Recheck);
     }
-    context
-        .console
-        .print_message(To::Out, &msg!("Rechecking now."));
+    context.out(msg!("Rechecking now."));
     Ok(0)
 }
 

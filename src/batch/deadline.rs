@@ -72,8 +72,7 @@ impl BatchRun<'_> {
         let is_limit_of_service = selection.as_service || selection.deadline.is_none();
         let advice = is_limit_of_service.then(|| overrun.longer_deadline_advice());
         let text = msg!("Warning: {}", overrun.describe());
-        let console = self.context.console;
-        let indent = 2;
-        console.print_with_advice(To::Warning, &text, advice.as_slice(), indent);
+        self.context
+            .print_with_advice(To::Warning, &text, advice.as_slice());
     }
 }

@@ -272,9 +272,7 @@ impl BatchRun<'_> {
         for dependent in &reasons.doubtful_dependents {
             let note = dependent.note();
             let text = msg!("Warning: {} {}", dependent.name, note.what);
-            context
-                .console
-                .print_with_advice(To::Warning, &text, &note.advice, 2);
+            context.print_with_advice(To::Warning, &text, &note.advice);
         }
         if reasons.allows_going_down() {
             self.warn_of_resyncs();

@@ -230,10 +230,7 @@ impl BatchRun<'_> {
         if is_over && !late.is_empty() && !self.request.is_shutdown() {
             let text = msg!("Not migrated within the deadline: {}", join(late, ", "));
             let repeat = Advice::Do(msg!("Repeat the command with a longer --deadline."));
-            let indent = 2;
-            context
-                .console
-                .print_with_advice(To::Err, &text, &[repeat], indent);
+            context.print_with_advice(To::Err, &text, &[repeat]);
         }
     }
 

@@ -11,6 +11,7 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::HostName;
 use crate::core::words::xen::Toolstack;
 use crate::msg;
+use crate::system::console::ADVICE_INDENT;
 use crate::system::{Console, SleepEnd, System, To};
 use indicatif::ProgressDrawTarget;
 use std::collections::BTreeMap;
@@ -206,5 +207,11 @@ impl<'a> Context<'a> {
     /// Prints a step, only with `-v`.
     pub(crate) fn step(&self, message: Message) {
         self.console.print_message(To::Step, &message);
+    }
+
+    /// Prints a message, and its advice below it.
+    pub(crate) fn print_with_advice(&self, to: To, what: &Message, advice: &[Advice]) {
+        self.console
+            .print_with_advice(to, what, advice, ADVICE_INDENT);
     }
 }

@@ -17,7 +17,6 @@ use crate::host::placement::{self, FailedPlacementWrite, SaveError};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::peer::PeerFault;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 use crate::{fleet, msg};
 
 /// The command whose mark the other hosts should have.
@@ -72,9 +71,7 @@ pub(super) fn warn_of_unnotified(
         warnings.push(not_notified(host, command, error.message(), advice));
     }
     for Note { what, advice } in warnings {
-        context
-            .console
-            .print_with_advice(To::Warning, &what, &advice, ADVICE_INDENT);
+        context.print_with_advice(To::Warning, &what, &advice);
     }
 }
 

@@ -211,10 +211,7 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
     let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
-    let indent = 2;
-    context
-        .console
-        .print_with_advice(To::Warning, &text, &[reverse.on(home)], indent);
+    context.print_with_advice(To::Warning, &text, &[reverse.on(home)]);
 }
 
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.

@@ -34,7 +34,6 @@ use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy};
 use crate::migration::{self, session};
 use crate::start::inquiry::StartInquiry;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 use crate::{fleet, msg};
 use std::time::Duration;
 
@@ -123,9 +122,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
                     name,
                     why.what
                 );
-                context
-                    .console
-                    .print_with_advice(To::Warning, &text, &why.advice, ADVICE_INDENT);
+                context.print_with_advice(To::Warning, &text, &why.advice);
             }
         }
     }

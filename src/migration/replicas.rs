@@ -273,7 +273,6 @@ fn shows_a_resync(replica: &Replica) -> bool {
 /// Warns of each connected disk whose data generation is unknown. That is a failure, unless the
 /// reason is that the disk's host has an older release or does not answer.
 fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
-    const INDENT: usize = 2;
     let uncompared = domu.uncompared_disks();
     if uncompared.is_empty() {
         return Exit::Done;
@@ -285,9 +284,7 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
             host
         );
         let see = Advice::See(format!("drbdadm get-gi {resource}")).on(&host);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[see], INDENT);
+        context.print_with_advice(To::Warning, &text, &[see]);
     }
     // This counts only the hosts that have answered, and whose release reports generations.
     if domu.has_unread_generation() {

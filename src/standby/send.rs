@@ -37,7 +37,6 @@ use crate::host::store::{disk_jobs, domu_lists, domu_notes};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
-use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
@@ -80,10 +79,7 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
     // The standbys' receipts may show that this host has lost configs that used to start at boot.
     if let Some(lost) = domu_lists::read_own(context.system).lost_starts_problem() {
         let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Err, &text, advice.as_slice(), indent);
+        context.print_with_advice(To::Err, &text, advice.as_slice());
     }
 }
 
@@ -97,9 +93,7 @@ pub(crate) fn warn_of_untold_standbys(context: Context<'_>) {
                 why
             );
             let retry = OwnCommand::CheckSync.as_fix_if(msg!("{} is reachable again", host));
-            context
-                .console
-                .print_with_advice(To::Warning, &text, &[retry], ADVICE_INDENT);
+            context.print_with_advice(To::Warning, &text, &[retry]);
         }
     }
 }

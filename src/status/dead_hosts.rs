@@ -41,9 +41,7 @@ pub(super) fn print(context: Context<'_>, inventories: &[&Inventory]) {
         );
         // This takes it back on all hosts.
         let take_back = OwnCommand::NotDead(&dead.host).as_fix_if(msg!("that is wrong"));
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[take_back], 2);
+        context.print_with_advice(To::Err, &text, &[take_back]);
     }
 }
 

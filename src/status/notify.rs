@@ -18,7 +18,7 @@ use crate::host::context::Context;
 use crate::host::store::notifier;
 use crate::msg;
 use crate::status::report::{DomuSummary, ProblemReport};
-use crate::system::{Call, To};
+use crate::system::Call;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -140,9 +140,7 @@ pub(super) fn notify(
     if notified != before
         && let Err(why) = system.replace(Path::new(NOTIFIED_FILE), notified.as_bytes())
     {
-        context
-            .console
-            .print_message(To::Err, &msg!("{}: {}", NOTIFIED_FILE, why));
+        context.err(msg!("{}: {}", NOTIFIED_FILE, why));
     }
 }
 

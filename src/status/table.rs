@@ -196,8 +196,6 @@ pub(super) fn print_unmanaged_domains(
         }
     }
     if !has_domus && !is_any_left_out {
-        context
-            .console
-            .print_message(To::Err, &msg!("No domUs here."));
+        context.err(msg!("No domUs here."));
     }
 }

@@ -39,9 +39,7 @@ pub(super) fn let_all_wait(
             record_wait(system, boot_state, &file, why.clone());
         }
     }
-    context
-        .console
-        .print_message(To::Err, &msg!("no domU can be started: {}", why));
+    context.err(msg!("no domU can be started: {}", why));
 }
 
 /// Removes the domUs from the boot state whose config is no longer among `configs`.

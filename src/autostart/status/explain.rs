@@ -31,9 +31,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     };
     // `join` leaves an absolute path as it is.
     let path = Path::new(FOLDER).join(file).display().to_string();
-    context
-        .console
-        .print_message(To::Out, &msg!("{} ({})", domu, path));
+    context.out(msg!("{} ({})", domu, path));
     for entry in &decisions.entries {
         context.console.say(To::Out, &decision_line(context, entry));
     }

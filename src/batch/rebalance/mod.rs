@@ -253,7 +253,7 @@ fn report_unanswered_hosts(context: Context<'_>, fleet: &Fleet) -> Vec<Exit> {
     for (host, no_answer) in fleet.unanswered_hosts() {
         let text = msg!("{}: {}", host, no_answer.describe());
         let advice = no_answer.advice.as_slice();
-        context.console.print_with_advice(To::Err, &text, advice, 2);
+        context.print_with_advice(To::Err, &text, advice);
         exits.push(Exit::Unreachable);
     }
     exits

@@ -54,9 +54,7 @@ pub(super) fn select_visitors(
             continue;
         }
         if let Some(note) = lost_entry_at_home(fleet, &domu) {
-            context
-                .console
-                .print_with_advice(To::Err, &note.what, &note.advice, 2);
+            context.print_with_advice(To::Err, &note.what, &note.advice);
             held_back.push(Exit::Usage);
             continue;
         }
@@ -192,9 +190,7 @@ fn announce_visitor(
 ) -> Option<Visitor> {
     let (host, home) = away_from_home(domu)?;
     if let Some((why, advice)) = managed_domus.refusal(&domu.name) {
-        context
-            .console
-            .print_with_advice(To::Out, &why, &[advice], 2);
+        context.print_with_advice(To::Out, &why, &[advice]);
         return None;
     }
     context.out(msg!("{}: {} -> {}", domu.name, host, home));

@@ -33,7 +33,7 @@ use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::shutdown_mark::why_shutting_down;
 use crate::msg;
-use crate::system::{System, To};
+use crate::system::System;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -288,9 +288,7 @@ pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
     if why_shutting_down(system).is_none()
         && let Err(failure) = retain(system, |other| other != domu)
     {
-        context
-            .console
-            .print_message(To::Err, &msg!("note: {}", failure.text()));
+        context.err(msg!("note: {}", failure.text()));
     }
 }
 

@@ -203,8 +203,6 @@ fn warn_of_login_session(context: Context<'_>, domu: &DomuName, domid: u32) {
         let problem = HostProblem::of_login_session(domu);
         let text = msg!("Warning: {}", problem.what);
         let advice = problem.advice();
-        context
-            .console
-            .print_with_advice(To::Warning, &text, advice.as_slice(), 2);
+        context.print_with_advice(To::Warning, &text, advice.as_slice());
     }
 }

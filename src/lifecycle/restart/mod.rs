@@ -35,7 +35,6 @@ use crate::start::memory;
 use crate::start::procedure::Starter;
 use crate::start::single;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 use crate::xen;
 use crate::{fleet, migration, msg, standby};
 use kept_disks::KeptDisks;
@@ -188,9 +187,7 @@ fn check_config_is_current(
         return Err(refused(&domu.name, note));
     }
     let text = msg!("Warning: {}", note.what);
-    context
-        .console
-        .print_with_advice(To::Warning, &text, &note.advice, ADVICE_INDENT);
+    context.print_with_advice(To::Warning, &text, &note.advice);
     Ok(())
 }
 

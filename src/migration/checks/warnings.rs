@@ -50,9 +50,7 @@ fn warn_of_network(
     }
     for note in notes {
         let text = msg!("Warning: {}", note.what);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &note.advice, 2);
+        context.print_with_advice(To::Warning, &text, &note.advice);
     }
 }
 

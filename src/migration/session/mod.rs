@@ -145,9 +145,7 @@ impl<'a> Session<'a> {
 /// Prints a problem in the form that `status` uses.
 pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
-    context
-        .console
-        .print_with_advice(To::Err, &what, &note.advice, 2);
+    context.print_with_advice(To::Err, &what, &note.advice);
 }
 
 /// Warns if the domU has lost the `xl` process that monitors it. Nothing then restarts it when the

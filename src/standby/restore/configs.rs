@@ -157,10 +157,7 @@ impl RestoredConfig {
             Advice::Do(msg!("Compare it with {}, and correct that file.", older)),
             OwnCommand::CheckSync.as_fix_if(msg!("the config here is right")),
         ];
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Err, &text, &advice, indent);
+        context.print_with_advice(To::Err, &text, &advice);
         Ok(())
     }
 }

@@ -17,7 +17,6 @@ use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::msg;
 use crate::standby;
-use crate::system::To;
 use std::collections::BTreeMap;
 
 /// The snapshots in an inventory. They are in `health`, the part that `check` asks for.
@@ -116,9 +115,7 @@ pub(super) fn sync_configs_and_marks(
             if let Some(local) = snapshot_of(here, &there.domu)
                 && let Err(why) = standby::configs::sync(context.system, local, there, host)
             {
-                context
-                    .console
-                    .print_message(To::Err, &msg!("{}: {}", local.domu, why));
+                context.err(msg!("{}: {}", local.domu, why));
             }
         }
     }

@@ -116,9 +116,7 @@ fn print_summary(
         .filter(|finding| finding.is_unmanaged_domain())
         .count();
     if ready.len() == domu_count && errors + warnings + left_out == 0 {
-        return context
-            .console
-            .print_message(To::Out, &msg!("{}, all ready.", domus_checked));
+        return context.out(msg!("{}, all ready.", domus_checked));
     }
     let errors_text = match errors {
         0 => None,
