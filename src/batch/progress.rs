@@ -80,10 +80,8 @@ impl<'a> BatchProgress<'a> {
     pub(super) fn on_migration_begun(&mut self, planned: &PlannedMigration) {
         let (domu, memory) = (planned.domu.clone(), mib_to_bytes(planned.needed_mib));
         let bar = progress_bar::migration_bar(domu.as_str(), memory);
-        if let Some(events) = self.context.events {
-            let (from, to) = (planned.from.clone(), planned.to.clone());
-            events(&Event::Begin { domu, from, to });
-        }
+        let (from, to) = (planned.from.clone(), planned.to.clone());
+        self.context.emit(Event::Begin { domu, from, to });
         self.running.push(Worker {
             domu: planned.domu.clone(),
             bar: self.bars.add(bar),

@@ -209,6 +209,13 @@ impl<'a> Context<'a> {
         self.console.print_message(To::Step, &message);
     }
 
+    /// Reports an event, only with `--json`.
+    pub(crate) fn emit(&self, event: Event) {
+        if let Some(events) = self.events {
+            events(&event);
+        }
+    }
+
     /// Prints a message, and its advice below it.
     pub(crate) fn print_with_advice(&self, to: To, what: &Message, advice: &[Advice]) {
         self.console

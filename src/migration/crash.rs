@@ -37,12 +37,10 @@ pub(super) fn has_crashed_on_arrival(
 
 /// Reports the crash to a `migrate ALL` at once, so that it sends no more domUs there.
 pub(crate) fn tell_batch_of_crash(context: Context<'_>, target: &DomuSnapshot) {
-    if let Some(events) = context.events {
-        events(&Event::Crashed {
-            domu: target.domu.clone(),
-            to: target.host.clone(),
-        });
-    }
+    context.emit(Event::Crashed {
+        domu: target.domu.clone(),
+        to: target.host.clone(),
+    });
 }
 
 /// Prints the crash, with advice for a person on this host.

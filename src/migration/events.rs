@@ -41,24 +41,20 @@ pub(crate) fn emit_refusal(
 /// Emits the same event as for several domUs. What only their planner finds stays empty: the domUs
 /// that it skips, the other domains that stay behind, and the hosts that it has passed over.
 fn emit_plan_event(context: Context<'_>, moves: Vec<PlannedMove>, refused: Vec<RefusedDomu>) {
-    if let Some(events) = context.events {
-        events(&Event::Plan {
-            moves,
-            refused,
-            skipped: vec![],
-            staying_domains: vec![],
-            jobs: 1,
-        });
-    }
+    context.emit(Event::Plan {
+        moves,
+        refused,
+        skipped: vec![],
+        staying_domains: vec![],
+        jobs: 1,
+    });
 }
 
 /// Reports that the migration of one domU begins.
 pub(crate) fn emit_begin(context: Context<'_>, source: &DomuSnapshot, to: &HostName) {
-    if let Some(events) = context.events {
-        let (domu, from) = (source.domu.clone(), source.host.clone());
-        let to = to.clone();
-        events(&Event::Begin { domu, from, to });
-    }
+    let (domu, from) = (source.domu.clone(), source.host.clone());
+    let to = to.clone();
+    context.emit(Event::Begin { domu, from, to });
 }
 
 /// The failed checks for each host that the domU could go to.

@@ -145,10 +145,8 @@ pub(super) fn report_pause(context: Context<'_>, here: &DomuSnapshot, pause: Dur
             .console
             .print_message(To::PauseTime { pause_ms }, &text);
     }
-    if let Some(events) = context.events {
-        let domu = here.domu.clone();
-        events(&Event::Resumed { domu, pause_ms });
-    }
+    let domu = here.domu.clone();
+    context.emit(Event::Resumed { domu, pause_ms });
 }
 
 /// Removes a cap that an earlier or killed transport has left on the domU, and says so. Otherwise

@@ -182,13 +182,11 @@ pub(super) fn emit_totals_event(
     sent_mib: u64,
     wire_mib: u64,
 ) {
-    if let Some(events) = context.events {
-        events(&Event::Copied {
-            domu: domu.clone(),
-            sent_mib,
-            wire_mib,
-        });
-    }
+    context.emit(Event::Copied {
+        domu: domu.clone(),
+        sent_mib,
+        wire_mib,
+    });
 }
 
 #[cfg(test)]

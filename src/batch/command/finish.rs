@@ -86,9 +86,7 @@ impl BatchRun<'_> {
         if must_stay_up {
             exit = Exit::PartlyFailed;
         }
-        if let Some(events) = context.events {
-            events(&result.done_event(exit, &still_here, &reasons_to_stay_up.dependents));
-        }
+        context.emit(result.done_event(exit, &still_here, &reasons_to_stay_up.dependents));
         // Another attempt of `--wait` cannot help a domU about which a person must decide, nor one
         // that has used up its attempts.
         let hopeless_domus = [&recovery.undecided_domus[..], &self.given_up_domus].concat();

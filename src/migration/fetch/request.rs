@@ -109,10 +109,8 @@ impl SenderOutput<'_> {
             }
             To::PauseTime { pause_ms } => {
                 self.progress.pause = Some(Duration::from_millis(pause_ms.into()));
-                if let Some(events) = context.events {
-                    let domu = domu.clone();
-                    events(&Event::Resumed { domu, pause_ms });
-                }
+                let domu = domu.clone();
+                context.emit(Event::Resumed { domu, pause_ms });
             }
             To::Notice => self.progress.print_above_bar(|| console.say(to, line)),
             To::Cancelled => {
