@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::pass_on::{exit_of, run_here};
+use super::pass_on::run_here;
 use crate::cli::status::CheckArgs;
 use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::inventory::Inventory;
@@ -185,7 +185,7 @@ impl<'a> EveryHost<'a> {
             let survey = &self.survey;
             run_here(Context { survey, ..context }, words)
         };
-        exit_of(context, result)
+        context.exit_of(result)
     }
 }
 

@@ -131,7 +131,7 @@ fn run_part(
     } else {
         fleet::pass_command(context, us, host, words)
     };
-    exit_of(context, result)
+    context.exit_of(result)
 }
 
 /// Ends a command that no host has to run with the output of `report`, as events if it wants those.
@@ -148,15 +148,7 @@ fn end_here(
         XenMigrateVerb::Reverse(args) if args.which.json => json::run(context, &args.which, report),
         _ => report(context),
     };
-    exit_of(context, result)
-}
-
-/// The exit code of one part of a command. A failure is printed.
-pub(super) fn exit_of(context: Context<'_>, result: CommandResult) -> Exit {
-    result.unwrap_or_else(|failure| {
-        context.err(failure.text());
-        failure.exit
-    })
+    context.exit_of(result)
 }
 
 pub(super) fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {

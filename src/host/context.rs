@@ -6,7 +6,7 @@ use crate::core::stored::history;
 use crate::core::wire::options::WireOptions;
 use crate::core::words::advice::Advice;
 use crate::core::words::event::Event;
-use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::HostName;
 use crate::core::words::xen::Toolstack;
@@ -197,6 +197,14 @@ impl<'a> Context<'a> {
     /// Prints an error.
     pub(crate) fn err(&self, message: Message) {
         self.console.print_message(To::Err, &message);
+    }
+
+    /// The exit code of one part of a command. A failure is printed.
+    pub(crate) fn exit_of(&self, result: CommandResult) -> Exit {
+        result.unwrap_or_else(|failure| {
+            self.err(failure.text());
+            failure.exit
+        })
     }
 
     /// Prints a warning, which `-q` leaves out.

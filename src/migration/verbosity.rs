@@ -23,10 +23,7 @@ pub(crate) fn run_with(
         },
         ..context
     });
-    result.or_else(|failure| {
-        context.console.print_message(To::Err, &failure.text());
-        Ok(failure.exit)
-    })
+    Ok(context.exit_of(result))
 }
 
 /// A console that prints what `-v` and `-q` let through.

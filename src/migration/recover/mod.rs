@@ -158,10 +158,7 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
             continue;
         }
         wait_for_xl(context, domu);
-        exits.push(recover_domu(context, domu).unwrap_or_else(|failure| {
-            context.err(failure.text());
-            failure.exit
-        }));
+        exits.push(context.exit_of(recover_domu(context, domu)));
     }
     if domus.len() > 1 {
         let done = exits.iter().filter(|exit| **exit == Exit::Done).count();
