@@ -44,10 +44,7 @@ pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult
     let args = &args;
     args.which.check_usage()?;
     let at_shutdown = args.shutdown.then_some("the host shuts down");
-    let context = Context {
-        reason: args.how.reason.as_deref().or(at_shutdown),
-        ..context
-    };
+    let context = context.with_reason(args.how.reason.as_deref().or(at_shutdown));
     let request = BatchRequest::Migrate(args);
     let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.shutdown => {
@@ -134,10 +131,7 @@ pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult
     let was_going_down = shutdown_mark::may_go_down(context.system);
     clear_going_down_marks(context, args);
     let after_boot = args.evacuated.then_some("the host has booted");
-    let context = Context {
-        reason: args.how.reason.as_deref().or(after_boot),
-        ..context
-    };
+    let context = context.with_reason(args.how.reason.as_deref().or(after_boot));
     let request = BatchRequest::Reverse(args);
     let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.evacuated => {

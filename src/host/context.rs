@@ -189,6 +189,11 @@ impl<'a> Context<'a> {
         words
     }
 
+    /// For a command with `--reason`, which goes into the history.
+    pub(crate) fn with_reason(self, reason: Option<&'a str>) -> Context<'a> {
+        Context { reason, ..self }
+    }
+
     /// Prints a result.
     pub(crate) fn out(&self, message: Message) {
         self.console.print_message(To::Out, &message);

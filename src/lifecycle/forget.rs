@@ -32,10 +32,7 @@ use crate::system::{System, quoted};
 use crate::{fleet, msg};
 
 pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
-    let context = Context {
-        reason: args.reason.as_deref(),
-        ..context
-    };
+    let context = context.with_reason(args.reason.as_deref());
     verbosity::run_with(context, args.verbosity, &|context| forget(context, args))
 }
 

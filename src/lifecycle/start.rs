@@ -28,10 +28,7 @@ use crate::system::To;
 use crate::{fleet, msg};
 
 pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
-    let context = Context {
-        reason: args.reason.as_deref(),
-        ..context
-    };
+    let context = context.with_reason(args.reason.as_deref());
     super::for_each_domu(context, &args.domus, args.verbosity, &start)
 }
 

@@ -38,10 +38,7 @@ use crate::{fleet, msg};
 use std::time::Duration;
 
 pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
-    let context = Context {
-        reason: args.reason.as_deref(),
-        ..context
-    };
+    let context = context.with_reason(args.reason.as_deref());
     let timeout = args.timeout.unwrap_or(DEFAULT_TIMEOUT);
     super::for_each_domu(context, &args.domus, args.verbosity, &|context, domu| {
         stop(context, domu, timeout)

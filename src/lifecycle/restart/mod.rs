@@ -40,10 +40,7 @@ use crate::{fleet, migration, msg, standby};
 use kept_disks::KeptDisks;
 
 pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
-    let context = Context {
-        reason: args.reason.as_deref(),
-        ..context
-    };
+    let context = context.with_reason(args.reason.as_deref());
     super::for_each_domu(context, &args.domus, args.verbosity, &|context, name| {
         let fleet = fleet::locate(context, name)?;
         let domu = fleet.domu(name);
