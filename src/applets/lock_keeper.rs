@@ -10,7 +10,7 @@
 
 use crate::msg;
 use crate::system::real::{EXIT_TIMED_OUT, exec_bound_to_parent};
-use crate::system::{Call, CallError, Console, ExitStatus, System, To};
+use crate::system::{Call, CallError, Console, System, To};
 use std::time::Duration;
 
 /// The exit code when the program could not be started, or its output not be read. Shells use the
@@ -46,10 +46,7 @@ pub(crate) fn run_holding_lock(
                     console.say(to, text);
                 }
             }
-            match output.status {
-                ExitStatus::Exit(code) => code,
-                ExitStatus::Signal(signal) => 128 + signal,
-            }
+            output.status.shell_code()
         }
         // The caller turns this exit code into a [`CallError::TimedOut`] again.
         Err(CallError::TimedOut { detail, .. }) => {

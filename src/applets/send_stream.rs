@@ -9,7 +9,7 @@ use crate::cli::send_stream::SendStreamCli;
 use crate::core::wire::frames::Packing;
 use crate::host::context::Context;
 use crate::migration::governor::PauseGovernor;
-use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
+use crate::system::{Call, Input, StreamFollower, To};
 
 /// The exit code of ssh for its own errors. It is also used here if ssh cannot be run or fed.
 pub(super) const SSH_ERROR: i32 = 255;
@@ -39,10 +39,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
         .send_stream(&ssh, cli.wire.into(), strongest_packing, follower);
     governor.finish();
     match sent {
-        Ok(output) => match output.status {
-            ExitStatus::Exit(code) => code,
-            ExitStatus::Signal(signal) => 128 + signal,
-        },
+        Ok(output) => output.status.shell_code(),
         Err(error) => {
             context.console.say(To::Err, &format!("Error: {error}"));
             SSH_ERROR

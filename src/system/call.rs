@@ -182,6 +182,16 @@ pub enum ExitStatus {
     Signal(i32),
 }
 
+impl ExitStatus {
+    /// As a shell gives it, for a program that passes on the result of another.
+    pub(crate) fn shell_code(&self) -> i32 {
+        match self {
+            ExitStatus::Exit(code) => *code,
+            ExitStatus::Signal(signal) => 128 + signal,
+        }
+    }
+}
+
 impl fmt::Display for ExitStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

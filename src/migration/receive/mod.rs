@@ -27,7 +27,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
-use crate::system::{Call, ExitStatus, Flow, Input, System, To};
+use crate::system::{Call, Flow, Input, System, To};
 use receiver::Receiver;
 
 /// Receives a domU from `peer`. `announced` is what the source says it sends, and `xl_args` are the
@@ -79,10 +79,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[St
             if !output.stderr.is_empty() {
                 report_refusal(context, &Message::plain(output.stderr.clone()));
             }
-            match output.status {
-                ExitStatus::Exit(code) => code,
-                ExitStatus::Signal(signal) => 128 + signal,
-            }
+            output.status.shell_code()
         }
         Err(error) => {
             report_refusal(context, &error.into());
