@@ -21,10 +21,9 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::host::store::domu_lock;
 use crate::migration::{session, verbosity};
 use crate::peer::RemoteHost;
-use crate::system::{LockError, LockGuard};
+use crate::system::LockGuard;
 use crate::{fleet, msg};
 
 /// No other host has named resources of the domU, so a snapshot has only those found here.
@@ -52,14 +51,7 @@ impl LockedDomu {
         verb: &str,
     ) -> CommandResult<LockedDomu> {
         let purpose = format!("xen-migrate {verb} {domu}");
-        let lock = match context.system.lock(&domu_lock::lock_name(domu), &purpose) {
-            Ok(lock) => lock,
-            Err(LockError::Held(holder)) => return Err(session::locked_failure(domu, &holder)),
-            Err(LockError::Io(why)) => {
-                let text = msg!("cannot lock {}: {}\nNo changes made.", domu, why);
-                return Err(Failure::new(Exit::Failed, text));
-            }
-        };
+        let lock = session::lock_domu(context, domu, &purpose)?;
         let host_state = inspect_host(context)?;
         let mut here = host_state.snapshot(
             context.system,

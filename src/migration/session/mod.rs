@@ -99,11 +99,7 @@ impl<'a> Session<'a> {
         domu: &DomuName,
         purpose: &str,
     ) -> Result<Session<'a>, Failure> {
-        let lock = context.system.lock(&domu_lock::lock_name(domu), purpose);
-        let lock = lock.map_err(|error| match error {
-            LockError::Held(holder) => locked_failure(domu, &holder),
-            LockError::Io(why) => failed(msg!("cannot lock {}: {}\nNo changes made.", domu, why)),
-        })?;
+        let lock = lock_domu(context, domu, purpose)?;
         Ok(Session {
             context,
             domu: domu.clone(),
@@ -140,6 +136,19 @@ impl<'a> Session<'a> {
     pub(crate) fn is_unreachable_and_unchanged(&self) -> bool {
         self.peer_unreachable.get() && !self.may_have_changed.get()
     }
+}
+
+/// Takes the domU's lock, or refuses the command.
+pub(crate) fn lock_domu(
+    context: Context<'_>,
+    domu: &DomuName,
+    purpose: &str,
+) -> Result<Box<dyn LockGuard>, Failure> {
+    let lock = context.system.lock(&domu_lock::lock_name(domu), purpose);
+    lock.map_err(|error| match error {
+        LockError::Held(holder) => locked_failure(domu, &holder),
+        LockError::Io(why) => failed(msg!("cannot lock {}: {}\nNo changes made.", domu, why)),
+    })
 }
 
 /// Prints a problem in the form that `status` uses.
