@@ -24,7 +24,7 @@ use crate::core::start::StartCause;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
-use crate::host::act::actions::{self, ActionContext};
+use crate::host::act::actions::act;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -157,24 +157,6 @@ pub(crate) fn end_move_on_source(context: Context<'_>, domu: &DomuName) -> Resul
     reconnect_after_move(context, domu, &entry.host, &entry.resources_to_restore)?;
     let migration = Migration::of_entry(entry, Moment::from(system.now()));
     write_state_entry(context, domu, migration.entry_when_arrived(domu))
-}
-
-/// Does one action on this host, for the move to or from `peer`.
-fn act(
-    context: Context<'_>,
-    domu: &DomuName,
-    peer: &HostName,
-    action: &Action,
-) -> Result<(), Message> {
-    // Nothing is known of DRBD here, so the action reads what it needs.
-    let action_context = ActionContext {
-        domu: domu.clone(),
-        partner: peer.clone(),
-        toolstack: context.toolstack,
-        drbd: None,
-        replicas: vec![],
-    };
-    actions::perform_action(context.system, &action_context, action)
 }
 
 /// Replaces the domU's entry in the state file. `None` removes it.

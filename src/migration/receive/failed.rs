@@ -7,7 +7,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::StateEntry;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::host::act::actions::{self, ActionContext};
+use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::store::status_file;
@@ -52,19 +52,12 @@ impl FailedReceive {
     /// domain of the domU is alive here. `recover` on the source then demotes it.
     fn demote(&self, context: Context<'_>, here: &Result<DomuSnapshot, Message>) {
         let (system, domu) = (context.system, &self.domu);
-        let action_context = ActionContext {
-            domu: domu.clone(),
-            partner: self.peer.clone(),
-            toolstack: context.toolstack,
-            drbd: None,
-            replicas: vec![],
-        };
         for name in &self.promoted {
             let action = Action::Demote(name.clone());
             let here = here.as_ref().map_err(Message::clone);
             let done = here
                 .and_then(|here| permit(&action, here, &self.peer))
-                .and_then(|()| actions::perform_action(system, &action_context, &action));
+                .and_then(|()| actions::act(context, domu, &self.peer, &action));
             let text = match done {
                 Ok(()) => format!("{action}, for {domu} did not stay"),
                 Err(why) => format!("{action}: {}; the sender settles it", why.english()),

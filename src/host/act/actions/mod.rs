@@ -25,6 +25,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::core::words::xen::Toolstack;
 use crate::host::act::connections;
+use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 use crate::xen;
@@ -114,4 +115,22 @@ pub(crate) fn perform_action(
         }
     }
     Ok(())
+}
+
+/// Does one action on this host, for the move to or from `peer`.
+pub(crate) fn act(
+    context: Context<'_>,
+    domu: &DomuName,
+    peer: &HostName,
+    action: &Action,
+) -> Result<(), Message> {
+    // Nothing is known of DRBD here, so the action reads what it needs.
+    let action_context = ActionContext {
+        domu: domu.clone(),
+        partner: peer.clone(),
+        toolstack: context.toolstack,
+        drbd: None,
+        replicas: vec![],
+    };
+    perform_action(context.system, &action_context, action)
 }
