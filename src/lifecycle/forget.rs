@@ -329,7 +329,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
     let _ = LAST_PRIMARIES.update(system, |all| all.retain(|name, _| !is_disk_of(here, name)));
     config_copies::remove_all(system, domu)?;
-    status_file::update(system, |file| file.remove_entry(domu))?;
+    status_file::remove_entry(system, domu)?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.
     if operator_config(here).is_none() {
         autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);

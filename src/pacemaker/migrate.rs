@@ -15,10 +15,10 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::host::store::domu_lock;
+use crate::host::store::{domu_lock, status_file};
 use crate::migration::{recover, send};
 use crate::msg;
-use crate::pacemaker::{AgentParameters, monitor, read_state_entry, remove_state_entry};
+use crate::pacemaker::{AgentParameters, monitor, read_state_entry};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
@@ -125,7 +125,7 @@ pub(super) fn migrate_from(
     // The cluster knows where the domU runs, so the entry of a finished migration is not needed.
     // If the source is lost, the entry is still unfinished, and stays for `recover_in_background`.
     if read_state_entry(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {
-        remove_state_entry(context, domu)?;
+        status_file::remove_entry(context.system, domu)?;
     }
     Ok(())
 }

@@ -174,9 +174,3 @@ fn read_state_entry(context: Context<'_>, domu: &DomuName) -> CommandResult<Opti
     let file = status_file::read(context.system, &us)?;
     Ok(file.state_entry(domu).cloned())
 }
-
-fn remove_state_entry(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
-    Ok(status_file::update(context.system, |file| {
-        file.remove_entry(domu)
-    })?)
-}

@@ -18,9 +18,10 @@ use crate::host::local_disks;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::status_file;
 use crate::migration::recover;
 use crate::msg;
-use crate::pacemaker::{AgentParameters, read_state_entry, remove_state_entry};
+use crate::pacemaker::{AgentParameters, read_state_entry};
 use crate::peer::RemoteHost;
 use crate::start::single;
 use crate::system::SleepEnd;
@@ -67,7 +68,7 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
             }
         }
         // The domU was migrated away, and now the cluster has chosen this host again.
-        Some(_) => remove_state_entry(context, domu)?,
+        Some(_) => status_file::remove_entry(context.system, domu)?,
         None => {}
     }
     let Err(refused) = single::start(context, domu, StartCause::Cluster, AGENT_TRUSTS_QUORUM)

@@ -48,7 +48,7 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     }
     // No migration is under way any more and the domU is not here, so any state entry is removed.
     // The domU is stopped even if the state file cannot be written.
-    if let Err(why) = status_file::update(system, |file| file.remove_entry(domu)) {
+    if let Err(why) = status_file::remove_entry(system, domu) {
         system.log(&msg!("{}: {}", domu, why).english());
     }
     Ok(())

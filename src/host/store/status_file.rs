@@ -239,6 +239,10 @@ pub(crate) fn update(
     })
 }
 
+pub(crate) fn remove_entry(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
+    update(system, |file| file.remove_entry(domu))
+}
+
 /// Writes the duplicate in `/var` if there is none. It names this host, so that a state file which
 /// is copied to `/etc/xen` from another host is recognised.
 pub(crate) fn ensure_duplicate(system: &dyn System) -> Result<(), InspectError> {

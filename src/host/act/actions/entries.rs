@@ -19,10 +19,6 @@ pub(super) fn write(system: &dyn System, entry: &StateEntry) -> Result<(), Inspe
     status_file::update(system, |file| set_keeping_time(file, entry))
 }
 
-pub(super) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
-    status_file::update(system, |file| file.remove_entry(domu))
-}
-
 /// Notes that the options of this resource no longer have to be restored.
 pub(super) fn record_restored_options(
     system: &dyn System,

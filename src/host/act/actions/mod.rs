@@ -27,6 +27,7 @@ use crate::core::words::xen::Toolstack;
 use crate::host::act::connections;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::status_file;
 use crate::system::System;
 use crate::xen;
 use resources::WantedOptions;
@@ -60,7 +61,7 @@ pub(crate) fn perform_action(
     match action {
         // The state file.
         Action::WriteStateEntry(entry) => entries::write(system, entry)?,
-        Action::RemoveStateEntry => entries::remove(system, domu)?,
+        Action::RemoveStateEntry => status_file::remove_entry(system, domu)?,
         Action::ExpectIncoming {
             resources_to_restore,
             home,
