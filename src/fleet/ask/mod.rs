@@ -129,13 +129,7 @@ pub(crate) fn ask_for_snapshots(
         includes_health: true,
         ..scope
     };
-    let request = FleetRequest {
-        scopes: vec![scope_for_others],
-        without_key: WithoutKey::AskNobody,
-        earlier_failures: Vec::new(),
-        surveyed: Vec::new(),
-        said_to_be_dead: Vec::new(),
-    };
+    let request = FleetRequest::new(vec![scope_for_others], WithoutKey::AskNobody);
     Ok(ask(context.system, here, &request, &[]))
 }
 

@@ -45,8 +45,12 @@ impl FleetRequest {
             domus: domus.collect(),
             includes_health: false,
         };
+        FleetRequest::new(vec![scope], without_key)
+    }
+
+    pub(crate) fn new(scopes: Vec<InventoryScope>, without_key: WithoutKey) -> FleetRequest {
         FleetRequest {
-            scopes: vec![scope],
+            scopes,
             without_key,
             earlier_failures: Vec::new(),
             surveyed: Vec::new(),

@@ -28,13 +28,7 @@ pub(super) fn ask(
     args: &CheckArgs,
     checks_all: bool,
 ) -> Vec<HostAnswer> {
-    let request = FleetRequest {
-        scopes: request_scopes(here),
-        without_key: WithoutKey::AskNobody,
-        earlier_failures: Vec::new(),
-        surveyed: Vec::new(),
-        said_to_be_dead: Vec::new(),
-    };
+    let request = FleetRequest::new(request_scopes(here), WithoutKey::AskNobody);
     if let Some(peer) = &args.peer {
         return fleet::ask_transitively(
             context.system,
