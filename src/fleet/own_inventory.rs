@@ -90,11 +90,7 @@ pub(crate) fn add_failover_refusals(
         let Ok(planned) = autostart_files::plan_start(system, host_state, &config.path) else {
             continue;
         };
-        let wanted = WantedStart {
-            planned: &planned,
-            cause: StartCause::FailoverAll,
-            trust_quorum: false,
-        };
+        let wanted = WantedStart::new(&planned, StartCause::FailoverAll);
         // No peer is asked, so the gate decides by what this host shows.
         let decision =
             wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());

@@ -48,6 +48,15 @@ pub(crate) struct WantedStart<'a> {
 }
 
 impl<'a> WantedStart<'a> {
+    /// A start that does not trust DRBD's quorum.
+    pub(crate) fn new(planned: &'a PlannedStart, cause: StartCause) -> Self {
+        WantedStart {
+            planned,
+            cause,
+            trust_quorum: false,
+        }
+    }
+
     /// A start that takes `trust_quorum` from the boot state, where the last `xen-drbd-auto start`
     /// for all domUs has saved it.
     pub(crate) fn with_saved_trust_quorum(
@@ -347,11 +356,7 @@ pub(crate) fn foreseen_refusal(
         Ok(planned) => planned,
         Err(why) => return Some(Note::new(why.into(), [correct])),
     };
-    let wanted = WantedStart {
-        planned: &planned,
-        cause: StartCause::Operator,
-        trust_quorum: false,
-    };
+    let wanted = WantedStart::new(&planned, StartCause::Operator);
     let refusal = wanted.with_facts(
         system,
         host_state,

@@ -128,11 +128,7 @@ fn restart_here(
     let planned = &single::find_config(context, &locked.host_state, name)?;
     check_config_is_current(context, &locked, &domu)?;
     let has_our_script = hotplug_script::is_from_xen_drbd(context.system) == Some(true);
-    let wanted = WantedStart {
-        planned,
-        cause: cause(&locked.here, &planned.disks, has_our_script),
-        trust_quorum: false,
-    };
+    let wanted = WantedStart::new(planned, cause(&locked.here, &planned.disks, has_our_script));
     let obstacle = config_obstacle(overview, &locked.here)
         .or_else(|| foreseen_refusal(context, &locked, &fleet, wanted));
     if let Some(why) = obstacle {
