@@ -23,15 +23,11 @@ pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState)
         host_state,
         &domus,
     ));
-    let has_config = |domu: &DomuName| {
-        let (config, _disks) = host_state.find_config(context.system, domu);
-        config.is_some()
-    };
     // A domU with a config here and damaged notes is listed too, so that the damage is shown.
     for failed in audit::damaged_domu_notes(context.system) {
         if let OwnFile::DomuNotes(domu) = failed.kind
             && !domus.contains(&domu)
-            && has_config(&domu)
+            && host_state.has_config(context.system, &domu)
         {
             domus.push(domu);
         }

@@ -11,10 +11,7 @@ impl HostState {
     /// Each damaged file, with the consequence and advice. The advice for a domU's file depends on
     /// whether the domU still has a config here.
     pub(crate) fn damaged_files(&self, system: &dyn System) -> Vec<DamagedFile> {
-        let has_config = |domu: &DomuName| {
-            let (config, _disks) = self.find_config(system, domu);
-            config.is_some()
-        };
+        let has_config = |domu: &DomuName| self.has_config(system, domu);
         let mut damaged = Vec::new();
         for failed in audit::damaged_files(system) {
             damaged.push(

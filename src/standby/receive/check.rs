@@ -84,16 +84,11 @@ impl Standby<'_> {
             .and_then(|previous| previous.config.as_ref());
         let is_unchanged = previous_config.is_some_and(|config| config.digest == *digest);
         // An unchanged config is taken again if this host has no file for it.
-        if is_unchanged && self.has_config(domu) {
+        if is_unchanged && self.host_state.has_config(self.system, domu) {
             return None;
         }
         let text = protocol::decode_hex(texts.get(digest)?)?;
         Some((domu.clone(), text))
-    }
-
-    fn has_config(&self, domu: &DomuName) -> bool {
-        let (config, _disks) = self.host_state.find_config(self.system, domu);
-        config.is_some()
     }
 
     /// Lets `xl` parse these configs in parallel, from temporary files, and checks each result. The

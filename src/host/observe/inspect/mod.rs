@@ -199,19 +199,20 @@ impl HostState {
         self.domains.iter().any(|d| d.name == domu.as_str())
     }
 
+    pub(crate) fn has_config(&self, system: &dyn System, domu: &DomuName) -> bool {
+        let (config, _disks) = self.find_config(system, domu);
+        config.is_some()
+    }
+
     /// Whether the table, the state file, a domain or a config file has this name.
     pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
-        let has_config = || {
-            let (config, _disks) = self.find_config(system, domu);
-            config.is_some()
-        };
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
             || self.status_file.state_entry(domu).is_some()
             || domains.any(|domain| {
                 domain_name_kind(domu, &domain.name).is_some() && self.is_guest(system, domain)
             })
-            || has_config()
+            || self.has_config(system, domu)
     }
 }
