@@ -53,9 +53,7 @@ impl<'a> LockedResource<'a> {
             }
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
-        if !drbd.read_errors.is_empty() {
-            return Err(Message::plain(drbd.read_errors.join("; ")));
-        }
+        drbd.check_was_read()?;
         let Some(snapshot) = drbd.resource_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(

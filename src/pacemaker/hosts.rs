@@ -132,9 +132,7 @@ fn update_notes(
     }
 
     // A look that has failed says nothing against what was seen before.
-    if !drbd.read_errors.is_empty() {
-        return Err(Message::plain(drbd.read_errors.join("; ")));
-    }
+    drbd.check_was_read()?;
     let unprotected = cluster_status::unprotected_to_note(system, us, drbd, &attributes);
     let unprotected = unprotected_value(&unprotected);
     if attributes

@@ -32,9 +32,7 @@ pub(crate) fn build(
 ) -> Result<(DomuList, ConfigTexts), Message> {
     // The list tells which resources each domU has and uses. That would be unreliable if DRBD could
     // not be read.
-    if !host_state.drbd.read_errors.is_empty() {
-        return Err(Message::plain(host_state.drbd.read_errors.join("; ")));
-    }
+    host_state.drbd.check_was_read()?;
     // Fail if the folder of configs cannot be read. The search below would take it for empty, and
     // its domUs for removed.
     autostart_files::config_file_names(system)?;

@@ -3,6 +3,7 @@
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
@@ -188,6 +189,14 @@ impl DrbdState {
     pub(crate) fn conf_read_error(&self) -> Option<String> {
         let may_be_unread = self.conf.resources.is_empty() && !self.read_errors.is_empty();
         may_be_unread.then(|| self.read_errors.join("; "))
+    }
+
+    /// Fails with all that could not be read.
+    pub(crate) fn check_was_read(&self) -> Result<(), Message> {
+        if self.read_errors.is_empty() {
+            return Ok(());
+        }
+        Err(Message::plain(self.read_errors.join("; ")))
     }
 
     /// The names of the other hosts that have disks in drbd.conf. A tiebreaker is left out,

@@ -38,9 +38,7 @@ pub(super) fn admit<'a>(
         return Err(DiskDoubt::FenceMayStand(host).describe());
     }
     let drbd = read_drbd_for_checks(system, &us, &incoming.checks);
-    if !drbd.read_errors.is_empty() {
-        return Err(Message::plain(drbd.read_errors.join("; ")));
-    }
+    drbd.check_was_read()?;
     let receiver = Receiver::new(context, peer, incoming, drbd, lock);
     receiver.check_promotions_in_advance()?;
     receiver.cache_drbd_conf();
