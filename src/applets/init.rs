@@ -237,8 +237,7 @@ fn hosts_for_new_entry(
     if let Some(home) = fleet.other_host_with_own_entry(domu) {
         if runs_here {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
-            let command = OwnCommand::Rebalance.to_string();
-            let bring_home = Advice::If(msg!("it should go home"), command);
+            let bring_home = OwnCommand::Rebalance.as_fix_if(msg!("it should go home"));
             context.print_with_advice(To::Err, &text, &[bring_home]);
         }
         return Ok(None);

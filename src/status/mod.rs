@@ -19,7 +19,7 @@ use crate::cli::status::StatusArgs;
 use crate::core::words::advice::Note;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{BadName, DomuName};
+use crate::core::words::names::{BadName, DomuName, unique};
 use crate::host::context::Context;
 use crate::system::SleepEnd;
 use report::ProblemReport;
@@ -64,9 +64,7 @@ fn named_domus(words: &[String]) -> Result<Vec<DomuName>, Failure> {
         let domu = word
             .parse()
             .map_err(|bad: BadName| Failure::new(Exit::Usage, bad))?;
-        if !domus.contains(&domu) {
-            domus.push(domu);
-        }
+        domus.push(domu);
     }
-    Ok(domus)
+    Ok(unique(domus))
 }

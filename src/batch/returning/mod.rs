@@ -235,6 +235,5 @@ fn advice_if_gone(here: &DomuSnapshot, entry: &StateEntry) -> Advice {
 /// The advice to fetch a domU. A person decides, because the table of another host may have the
 /// domU as its own too.
 fn reverse_advice(domu: &DomuName) -> Advice {
-    let command = OwnCommand::Reverse(domu).to_string();
-    Advice::If(msg!("it should run here"), command)
+    OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"))
 }

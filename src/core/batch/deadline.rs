@@ -194,8 +194,7 @@ impl DeadlineOverrun {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);
         if minutes > MAX_ADVISED_MINUTES {
-            let migrate_all = OwnCommand::MigrateAll.to_string();
-            return Advice::If(msg!("you plan a shutdown"), migrate_all);
+            return OwnCommand::MigrateAll.as_fix_if(msg!("you plan a shutdown"));
         }
         let path = SettingsFile::Evacuation.path();
         Advice::Do(msg!("Set DEADLINE={}m in {}.", minutes, path))

@@ -92,8 +92,7 @@ pub(crate) fn advice_to_add_entry(
     domu: &DomuName,
 ) -> Advice {
     if host_state.has_domain(domu) {
-        let init = OwnCommand::InitWrite.to_string();
-        return Advice::If(msg!("its home is here"), init);
+        return OwnCommand::InitWrite.as_fix_if(msg!("its home is here"));
     }
     Advice::Do(match fleet::other_host_of_domu(system, host_state, domu) {
         Some(host) => msg!(

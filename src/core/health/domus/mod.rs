@@ -183,8 +183,7 @@ fn check_without_valid_entry(
     }
     let path = migrate_tab::PATH;
     let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
-    let init = OwnCommand::InitWrite.to_string();
-    let advice = Advice::If(msg!("no other host lists it"), init);
+    let advice = OwnCommand::InitWrite.as_fix_if(msg!("no other host lists it"));
     findings.push(Finding::warning(domu, "table", Note::new(what, [advice])));
 }
 
