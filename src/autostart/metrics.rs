@@ -378,15 +378,10 @@ mod tests {
             Moment(170),
             StartOutcome::RolledBack(crate::msg!("lost").into()),
         );
+        let beta = "dom0-beta".parse().unwrap();
         let state_entry = |domu: &str, state, open: &[&str]| StateEntry {
-            domu: domu.parse().unwrap(),
-            state,
-            host: "dom0-beta".parse().unwrap(),
-            since: Moment(50),
             resources_to_restore: open.iter().map(|r| r.parse().unwrap()).collect(),
-            home: None,
-            previous_host: None,
-            never_ran_here: false,
+            ..StateEntry::new(&domu.parse().unwrap(), state, &beta, Moment(50))
         };
         let state_entries = vec![
             state_entry("db", MigrationState::Away, &[]),

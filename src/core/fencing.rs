@@ -330,7 +330,8 @@ fn next_step_if_peer_may_be_up(lost: &LostPeer, peer: PeerInCluster) -> FenceSte
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{Connection, Peer, PeerVolume, Replication, UNNAMED_PEER, Volume};
+    use crate::core::drbd::testing::healthy;
+    use crate::core::drbd::{Connection, Replication, UNNAMED_PEER};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -505,34 +506,12 @@ mod tests {
     #[test]
     fn the_state_of_the_data_is_what_drbd_shows() {
         let state = |role: Role, disk: Disk, connection: Connection, peer_disk: Disk| {
-            let replica = Replica {
-                resource: "web".parse().unwrap(),
-                role,
-                volumes: vec![Volume {
-                    number: 0,
-                    minor: None,
-                    disk,
-                    quorum: None,
-                }],
-                peers: vec![Peer {
-                    name: UNNAMED_PEER.to_string(),
-                    connection,
-                    role: Role::Unknown,
-                    volumes: vec![PeerVolume {
-                        number: 0,
-                        disk: peer_disk,
-                        replication: Replication::Off,
-                        client: false,
-                        out_of_sync_kib: None,
-                        sync_progress: None,
-                    }],
-                }],
-                may_promote: None,
-                suspended: vec![],
-                unrecognized_line: None,
-                data_generation: None,
-                has_late_disk: false,
-            };
+            let mut replica = healthy("web", UNNAMED_PEER);
+            (replica.role, replica.volumes[0].disk) = (role, disk);
+            let peer = &mut replica.peers[0];
+            (peer.connection, peer.role) = (connection, Role::Unknown);
+            peer.volumes[0].disk = peer_disk;
+            peer.volumes[0].replication = Replication::Off;
             data_state(&replica, None, &"dom0-alpha".parse().unwrap())
         };
         use Connection::{Connected, Connecting};

@@ -119,9 +119,8 @@ fn has_caught_up(replica: &Replica) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{
-        Connection, Disk, Peer, PeerVolume, Replication, Role, UNNAMED_PEER, Volume,
-    };
+    use crate::core::drbd::testing::healthy;
+    use crate::core::drbd::{Connection, Disk, Replication, Role, UNNAMED_PEER};
     use crate::system::Call;
     use crate::system::fake::FakeSystem;
 
@@ -159,34 +158,12 @@ mod tests {
     }
 
     fn replica(connection: Connection, peer_disk: Disk, replication: Replication) -> Replica {
-        Replica {
-            resource: "web".parse().unwrap(),
-            role: Role::Primary,
-            volumes: vec![Volume {
-                number: 0,
-                minor: None,
-                disk: Disk::UpToDate,
-                quorum: None,
-            }],
-            peers: vec![Peer {
-                name: UNNAMED_PEER.to_string(),
-                connection,
-                role: Role::Secondary,
-                volumes: vec![PeerVolume {
-                    number: 0,
-                    disk: peer_disk,
-                    replication,
-                    client: false,
-                    out_of_sync_kib: None,
-                    sync_progress: None,
-                }],
-            }],
-            may_promote: None,
-            suspended: vec![],
-            unrecognized_line: None,
-            data_generation: None,
-            has_late_disk: false,
-        }
+        let mut replica = healthy("web", UNNAMED_PEER);
+        replica.role = Role::Primary;
+        replica.peers[0].connection = connection;
+        replica.peers[0].volumes[0].disk = peer_disk;
+        replica.peers[0].volumes[0].replication = replication;
+        replica
     }
 
     #[test]

@@ -133,7 +133,8 @@ fn is_xl(system: &dyn System, pid: u32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::words::xen::DomainState;
+    use crate::core::migration::testing::copy;
+    use crate::core::snapshot::DomainNameKind;
     use crate::system::fake::FakeSystem;
 
     #[test]
@@ -192,21 +193,7 @@ mod tests {
                 false,
             ),
         ];
-        let state = DomainState {
-            running: true,
-            blocked: false,
-            paused: false,
-            shutdown: None,
-            dying: false,
-        };
-        let domain = Domain {
-            name: "web".into(),
-            id: 7,
-            memory: 512,
-            state,
-            uuid: None,
-            vcpus: None,
-        };
+        let domain = copy(DomainNameKind::Plain, "r-----").domain;
         for (files, unwatched) in cases {
             let system = files
                 .iter()

@@ -304,16 +304,8 @@ mod tests {
     use super::*;
 
     fn state_entry(domu: &str, since: u64) -> StateEntry {
-        StateEntry {
-            domu: domu.parse().unwrap(),
-            state: MigrationState::Away,
-            host: "beta".parse().unwrap(),
-            since: Moment(since),
-            resources_to_restore: vec![],
-            home: None,
-            previous_host: None,
-            never_ran_here: false,
-        }
+        let (domu, host) = (domu.parse().unwrap(), "beta".parse().unwrap());
+        StateEntry::new(&domu, MigrationState::Away, &host, Moment(since))
     }
 
     #[test]
