@@ -23,31 +23,10 @@ fn health_of(end: DomuSnapshot) -> Health {
         block_drbd: true,
         block_drbd_is_ours: Some(true),
         disable_sendpage: Some(true),
-        has_no_helper: false,
-        nested_groups: Vec::new(),
-        sector_sizes: Vec::new(),
         resources,
-        after_split_brain: vec![],
         connection_terms: Some(vec![]),
-        promoted_at_boot: vec![],
-        managed_by_linstor: vec![],
-        with_our_handler: vec![],
-        without_handler: vec![],
-        damaged_files: vec![],
-        config_problems: vec![],
-        in_login_session: vec![],
-        peers_with_several_keys: vec![],
-        daemon_died: false,
-        reverse_ssh_error: None,
-        reverse_ssh_got_no_answer: false,
-        is_etc_xen_read_only: false,
-        is_etc_xen_full: false,
-        drbd_disabled: false,
-        waits_at_boot: false,
-        xendomains: None,
-        bridges_without_uplink: vec![],
-        hosts_named_instead: vec![],
         snapshots: vec![end],
+        ..Health::default()
     }
 }
 
@@ -142,6 +121,17 @@ impl Fixture {
             host: "dom0-b".parse().unwrap(),
             answer,
         }];
+        let web = CheckedDomu {
+            domu: "web".parse().unwrap(),
+            partners: vec!["dom0-b".parse().unwrap()],
+            route: vec!["dom0-b".parse().unwrap()],
+            has_custom_transport: false,
+            table_line: Some(1),
+        };
+        self.check(&asked, vec![web])
+    }
+
+    fn check(&self, asked: &[HostAnswer], domus: Vec<CheckedDomu>) -> Vec<Finding> {
         findings(&HostFacts {
             evacuation_deadline: None,
             speeds: Default::default(),
@@ -155,15 +145,9 @@ impl Fixture {
             known_domu_names: vec![],
             has_table: true,
             is_state_duplicate_current: self.is_copied,
-            peer_answers: &asked,
+            peer_answers: asked,
             asked_between: (99, 101),
-            domus: vec![CheckedDomu {
-                domu: "web".parse().unwrap(),
-                partners: vec!["dom0-b".parse().unwrap()],
-                route: vec!["dom0-b".parse().unwrap()],
-                has_custom_transport: false,
-                table_line: Some(1),
-            }],
+            domus,
         })
     }
 
@@ -588,23 +572,12 @@ fn with_two(
         has_custom_transport: false,
         table_line: Some(1),
     };
-    findings(&HostFacts {
-        evacuation_deadline: None,
-        speeds: Default::default(),
-        rehearsal: Default::default(),
-        here: &fixture.here,
-        key: Key {
-            path: "/k".into(),
-            state: fixture.key,
-        },
-        table_faults: vec![],
-        known_domu_names: vec![],
-        has_table: true,
-        is_state_duplicate_current: true,
-        peer_answers: &asked,
-        asked_between: (99, 101),
-        domus: domus.iter().map(wanted).collect(),
-    })
+    fixture.check(&asked, domus.iter().map(wanted).collect())
+}
+
+fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
+    let faults = found.iter().filter(|f| f.level() == Level::Fault);
+    faults.map(|f| f.subject().to_string()).collect()
 }
 
 #[test]
@@ -630,12 +603,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
         .interfaces
         .clear();
     let found = with_two(&fixture, [Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
-    let faults: Vec<String> = found
-        .iter()
-        .filter(|f| f.level() == Level::Fault)
-        .map(|f| f.subject().to_string())
-        .collect();
-    assert_eq!(faults, ["web -> dom0-c"], "{found:#?}");
+    assert_eq!(subjects_of_faults(&found), ["web -> dom0-c"], "{found:#?}");
     assert!(has_faults(&found));
 
     let mut fixture = well();
@@ -646,12 +614,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
         [Ok(fixture.there.clone()), Ok(third(&fixture))],
         &["web"],
     );
-    let faults: Vec<String> = found
-        .iter()
-        .filter(|f| f.level() == Level::Fault)
-        .map(|f| f.subject().to_string())
-        .collect();
-    assert_eq!(faults, ["web"], "{found:#?}");
+    assert_eq!(subjects_of_faults(&found), ["web"], "{found:#?}");
 }
 
 #[test]
@@ -689,12 +652,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     let mut fixture = well();
     fixture.key = KeyState::Missing;
     let found = fixture.asked(Err(no_answer("no key", None)));
-    let faults: Vec<String> = found
-        .iter()
-        .filter(|f| f.level() == Level::Fault)
-        .map(|f| f.subject().to_string())
-        .collect();
-    assert_eq!(faults, ["key"], "{found:#?}");
+    assert_eq!(subjects_of_faults(&found), ["key"], "{found:#?}");
     assert!(has_unreachable_peer(&found));
     // Nothing promotes a `phy:` disk on the peer then.
     fixture.health_here().snapshots[0].disks.to_mut()[0].promoter =

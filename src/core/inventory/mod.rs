@@ -285,7 +285,7 @@ pub struct InventoryTableEntry {
 
 /// The further facts of a host that `check` needs, to find what could prevent a migration. "The
 /// domUs in question" are those of the [`InventoryScope`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
     /// The hypervisor's version, `4.17.7`.
     pub xen: String,
