@@ -124,7 +124,7 @@ pub(super) fn may_have_disk_on(target: &DomuSnapshot, resource: &ResourceName) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{Connection, Fencing, Options};
+    use crate::core::drbd::Connection;
     use crate::core::migration::testing::*;
     use crate::core::stored::status_file::StateEntry;
 
@@ -137,10 +137,7 @@ mod tests {
         });
         there.domains = vec![copy(DomainNameKind::Plain, "-b----")];
         there.replicas = vec![replica(Role::Primary, Role::Secondary)];
-        there.replicas[0].options = Some(Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly,
-        });
+        there.replicas[0].options = Some(dual_primary());
         there
     }
 

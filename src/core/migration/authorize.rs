@@ -331,10 +331,7 @@ mod tests {
             resources_to_restore: vec!["r0".parse().unwrap()],
             ..state_entry(MigrationState::Arriving)
         });
-        there.replicas[0].options = Some(Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly,
-        });
+        there.replicas[0].options = Some(dual_primary());
         there
     }
 

@@ -257,10 +257,7 @@ mod tests {
     #[test]
     fn options_that_drbd_conf_sets_are_not_changed() {
         let (mut here, mut there) = pair();
-        let open = Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly,
-        };
+        let open = dual_primary();
         here.replicas[0].options = Some(open.clone());
         there.replicas[0].options = Some(open);
         let steps = plan(&here, Some(&there), &migration());

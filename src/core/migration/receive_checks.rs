@@ -78,10 +78,7 @@ mod tests {
 
     fn opened(role: Role) -> ResourceSnapshot {
         let mut resource = replica(role, Role::Primary);
-        resource.options = Some(Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly,
-        });
+        resource.options = Some(dual_primary());
         resource
     }
 

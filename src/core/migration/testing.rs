@@ -2,6 +2,7 @@
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
+use crate::core::drbd::Fencing;
 use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
@@ -18,6 +19,14 @@ pub(crate) fn migration() -> Migration {
     Migration {
         affected_resources: vec!["r0".parse().unwrap()],
         ..Migration::to(&"dom0-b".parse().unwrap(), Moment(0))
+    }
+}
+
+/// The options of DRBD during a migration.
+pub(crate) fn dual_primary() -> Options {
+    Options {
+        two_primaries: true,
+        fencing: Fencing::ResourceOnly,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::core::action::Side;
-use crate::core::drbd::{Connection, Fencing, Options, Role};
+use crate::core::drbd::{Connection, Options, Role};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
@@ -29,12 +29,24 @@ fn migrating() -> (DomuSnapshot, DomuSnapshot) {
     for end in [&mut here, &mut there] {
         end.domains.clear();
         end.replicas = vec![replica(Role::Primary, Role::Primary)];
-        end.replicas[0].options = Some(Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly,
-        });
+        end.replicas[0].options = Some(dual_primary());
     }
     (here, there)
+}
+
+/// Both hosts are seen, and xl has reported no success.
+fn settle_both(here: &DomuSnapshot, there: &DomuSnapshot) -> Settlement {
+    settle(here, PeerView::Inspected(there), &migration(), false)
+}
+
+/// Like [`settle_both`], but the target does not answer.
+fn settle_alone(here: &DomuSnapshot) -> Settlement {
+    settle(
+        here,
+        PeerView::Unavailable(&no_answer()),
+        &migration(),
+        false,
+    )
 }
 
 fn text(advice: &Advice) -> String {
@@ -45,7 +57,7 @@ fn text(advice: &Advice) -> String {
 fn after_a_success_everything_is_cleaned_up() {
     let (here, mut there) = migrating();
     there.domains.push(copy(DomainNameKind::Plain, "-b----"));
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
         words(&s.steps),
@@ -65,7 +77,7 @@ fn after_a_failure_everything_is_restored() {
     let (mut here, mut there) = migrating();
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Stayed(None));
     assert_eq!(
         words(&s.steps),
@@ -87,22 +99,22 @@ fn xl_lost_its_connection_when_it_gave_permission() {
     here.domains
         .push(copy(DomainNameKind::MigratedAway, "---ss-"));
     there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["There: adopt=7"]);
 
     there.domains = vec![copy(DomainNameKind::Plain, "--p---")];
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["There: unpause=7"]);
 
     there.domains = vec![copy(DomainNameKind::Plain, "------")];
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
     assert!(words(&s.steps).contains(&"Here: destroy=7".to_string()));
 
     // The domU may have run on the target and ended there: the source's memory may be older than
     // the disk.
     there.domains.clear();
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
     assert!(
         only_options(&s),
@@ -135,10 +147,10 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         (here, there)
     };
     let (here, mut there) = both_secondary();
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["There: destroy-incoming=7"]);
     there.domains = vec![copy(DomainNameKind::Incoming, "---sc-")];
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
     assert_eq!(words(&s.steps), ["There: close=r0", "Here: close=r0"]);
 
@@ -149,9 +161,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         ..state_entry(MigrationState::Passed)
     });
     assert!(
-        settle(&here, PeerView::Inspected(&there), &migration(), false)
-            .steps
-            .is_empty(),
+        settle_both(&here, &there).steps.is_empty(),
         "another migration"
     );
 
@@ -163,9 +173,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         end.replicas[0].replica.peers[0].role = Role::Primary;
     }
     assert!(
-        settle(&here, PeerView::Inspected(&there), &migration(), false)
-            .steps
-            .is_empty(),
+        settle_both(&here, &there).steps.is_empty(),
         "both are Primary"
     );
 }
@@ -175,7 +183,7 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     // xl was killed before it renamed the source's domain: the target's domain has never run.
     let (mut here, mut there) = migrating();
     here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["Here: resume=7"]);
     let s = settle(
         &here,
@@ -207,7 +215,7 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
                 .map(|name| copy(name, "--p---"))
                 .into_iter()
                 .collect();
-            let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+            let s = settle_both(&here, &there);
             assert!(
                 only_options(&s),
                 "{state:?} {ours:?} {theirs:?}: {:?}",
@@ -221,11 +229,7 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     third.name = "dom0-c".into();
     there.replicas[0].replica.peers.push(third);
     here.domains = vec![copy(DomainNameKind::Plain, "---ss-")];
-    assert!(
-        settle(&here, PeerView::Inspected(&there), &migration(), false)
-            .steps
-            .is_empty()
-    );
+    assert!(settle_both(&here, &there).steps.is_empty());
 }
 
 #[test]
@@ -238,7 +242,7 @@ fn a_copy_with_a_name_of_the_other_side_belongs_to_another_migration() {
         let (mut here, mut there) = migrating();
         here.domains = vec![copy(ours, "---ss-")];
         there.domains = vec![copy(theirs, "-b----")];
-        let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+        let s = settle_both(&here, &there);
         assert!(
             matches!(s.outcome, Outcome::Undecided(_)) && s.steps.is_empty(),
             "{ours:?} {theirs:?}: {:?}",
@@ -252,16 +256,7 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
     let (mut here, _) = migrating();
     here.domains
         .push(copy(DomainNameKind::MigratedAway, "---ss-"));
-    assert!(matches!(
-        settle(
-            &here,
-            PeerView::Unavailable(&no_answer()),
-            &migration(),
-            false
-        )
-        .outcome,
-        Outcome::Undecided(_)
-    ));
+    assert!(matches!(settle_alone(&here).outcome, Outcome::Undecided(_)));
     assert!(matches!(
         settle(
             &here,
@@ -273,16 +268,7 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
         Outcome::Undecided(_)
     ));
     here.domains.clear();
-    assert!(matches!(
-        settle(
-            &here,
-            PeerView::Unavailable(&no_answer()),
-            &migration(),
-            false
-        )
-        .outcome,
-        Outcome::Undecided(_)
-    ));
+    assert!(matches!(settle_alone(&here).outcome, Outcome::Undecided(_)));
     let reported = settle(
         &here,
         PeerView::Unavailable(&no_answer()),
@@ -292,16 +278,7 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
     assert_eq!(reported.outcome, Outcome::Arrived(None));
     assert_eq!(reported.pending.len(), 1, "the options wait for the peer");
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
-    assert_eq!(
-        settle(
-            &here,
-            PeerView::Unavailable(&no_answer()),
-            &migration(),
-            false
-        )
-        .outcome,
-        Outcome::Stayed(None)
-    );
+    assert_eq!(settle_alone(&here).outcome, Outcome::Stayed(None));
 }
 
 #[test]
@@ -318,7 +295,7 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
             .filter(|s| matches!(s.action, Action::RestoreOptions(_)))
             .count()
     };
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(
         closes(&s),
         2,
@@ -359,7 +336,7 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     there.replicas[0].replica.role = Role::Secondary;
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(
         s.steps
             .iter()
@@ -391,7 +368,7 @@ fn a_receiver_without_a_source_is_ended_after_a_while() {
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
     there.receive_lock_holder = Some(LockHolder::running("pid 7"));
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty());
     let s = settle(
         &here,
@@ -410,12 +387,7 @@ fn while_the_target_is_unreachable_the_migration_stays_in_the_state_file() {
     let (mut here, _) = migrating();
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].options = Some(Options::default());
-    let s = settle(
-        &here,
-        PeerView::Unavailable(&no_answer()),
-        &migration(),
-        false,
-    );
+    let s = settle_alone(&here);
     assert_eq!(
         words(&s.steps),
         ["Here: write web here dom0-b open=r0"],
@@ -450,7 +422,7 @@ fn options_that_are_not_in_the_state_file_are_not_restored() {
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.state_entry = None;
     there.state_entry = None;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert!(
         !s.steps
             .iter()
@@ -680,7 +652,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].replica.role = Role::Secondary;
     there.replicas[0].replica.role = Role::Primary;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(
         (s.pending.len(), s.needs_later_recover),
         (0, false),
@@ -689,7 +661,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
 
     // A replica that is only away joins again by itself, so nothing is left to do.
     here.replicas[0].replica.peers[1].connection = Connection::Connecting;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
         (s.pending.len(), s.needs_later_recover),
@@ -699,7 +671,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     assert!(words(&s.steps).contains(&"Here: write web away dom0-b".to_string()));
 
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
         (s.pending.len(), s.needs_later_recover),
@@ -725,7 +697,7 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     );
     // It does wait for the connection between source and target.
     here.replicas[0].replica.peers[0].connection = Connection::Connecting;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    let s = settle_both(&here, &there);
     assert!(
         s.needs_later_recover
             && !words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
