@@ -316,39 +316,23 @@ fn a_creation_and_what_it_says() {
 
 #[test]
 fn a_failed_creation_says_why() {
+    let failure = |reply| create(&*script(vec![("xl create /c", reply)]), Xl, "/c").unwrap_err();
     let stderr = recorded("xl-4.17-create-block-drbd-failed.stderr.txt");
-    let error = create(
-        &*script(vec![("xl create /c", Says(3, "", stderr))]),
-        Xl,
-        "/c",
-    )
-    .unwrap_err()
-    .to_string();
+    let error = failure(Says(3, "", stderr)).to_string();
     assert!(
         error.starts_with("xl create /c: exit 3: DRBD did not let"),
         "{error}"
     );
     let stderr = recorded("xl-4.17-create-no-such-file.stderr.txt");
-    let error = create(
-        &*script(vec![("xl create /c", Says(3, "", stderr))]),
-        Xl,
-        "/c",
-    )
-    .unwrap_err()
-    .to_string();
+    let error = failure(Says(3, "", stderr)).to_string();
     assert!(error.ends_with("No such file or directory"), "{error}");
-    let late = create(&*script(vec![("xl create /c", TooLate)]), Xl, "/c").unwrap_err();
+    let late = failure(TooLate);
     assert_eq!(
         late.to_string(),
         "xl create /c: no answer within 300 s, ended"
     );
     let beside = recorded("xl-4.4-xend-running.stderr.txt");
-    let error = create(
-        &*script(vec![("xl create /c", Says(1, "", beside))]),
-        Xl,
-        "/c",
-    )
-    .unwrap_err();
+    let error = failure(Says(1, "", beside));
     assert!(
         matches!(error, XenError::Failed(_)) && error.to_string().contains("use xm, or stop xend"),
         "{error}"
@@ -436,40 +420,17 @@ fn a_destroyed_domain_may_linger_without_a_name() {
 
 #[test]
 fn a_command_never_hits_another_domain() {
-    let refused = |system: &dyn System, ts, id, name: &str| match destroy(system, ts, id, name) {
+    let host = || script(vec![("xl list", Says(0, with_vm1(), ""))]);
+    let refused = |id, name: &str| match destroy(&*host(), Xl, id, name) {
         Err(XenError::Failed(text)) if text.ends_with("nothing was done") => text,
         other => panic!("{other:?}"),
     };
     // The id has another name now.
-    assert!(
-        refused(
-            &*script(vec![("xl list", Says(0, with_vm1(), ""))]),
-            Xl,
-            1,
-            "web"
-        )
-        .contains("it is \"vm1\"")
-    );
+    assert!(refused(1, "web").contains("it is \"vm1\""));
     // The guest rebooted and has another id.
-    assert!(
-        refused(
-            &*script(vec![("xl list", Says(0, with_vm1(), ""))]),
-            Xl,
-            9,
-            "vm1"
-        )
-        .contains("has the id 1 now")
-    );
+    assert!(refused(9, "vm1").contains("has the id 1 now"));
     // Domain-0, by its right name.
-    assert!(
-        refused(
-            &*script(vec![("xl list", Says(0, with_vm1(), ""))]),
-            Xl,
-            0,
-            "Domain-0"
-        )
-        .contains("this host itself")
-    );
+    assert!(refused(0, "Domain-0").contains("this host itself"));
     // A list that is not understood stops the command.
     assert!(matches!(
         destroy(&*script(vec![("xl list", Says(0, "", ""))]), Xl, 1, "vm1"),

@@ -335,6 +335,11 @@ mod tests {
         there
     }
 
+    fn destroy_incoming(id: u32) -> Action {
+        let name_kind = DomainNameKind::Incoming;
+        Action::Destroy { name_kind, id }
+    }
+
     #[test]
     fn only_the_home_that_started_a_domu_again_may_clear_its_row() {
         let (_, mut there) = pair();
@@ -414,10 +419,7 @@ mod tests {
                 Action::StopReceiver,
                 Action::Promote(r0()),
                 Action::Demote(r0()),
-                Action::Destroy {
-                    name_kind: DomainNameKind::Incoming,
-                    id: 7,
-                },
+                destroy_incoming(7),
                 Action::AdoptIncoming { id: 7 },
                 Action::Unpause { id: 7 },
                 Action::RecordArrival,
@@ -457,49 +459,16 @@ mod tests {
         let mut end = arriving();
         end.domains = vec![copy(DomainNameKind::Incoming, "--p---")];
         assert!(may(Action::AdoptIncoming { id: 7 }, &end));
-        assert!(may(
-            Action::Destroy {
-                name_kind: DomainNameKind::Incoming,
-                id: 7
-            },
-            &end
-        ));
-        assert!(
-            !may(
-                Action::Destroy {
-                    name_kind: DomainNameKind::Incoming,
-                    id: 8
-                },
-                &end
-            ),
-            "another id"
-        );
-        assert!(
-            may(
-                Action::Destroy {
-                    name_kind: DomainNameKind::Incoming,
-                    id: 7
-                },
-                &arriving()
-            ),
-            "gone already"
-        );
+        assert!(may(destroy_incoming(7), &end));
+        assert!(!may(destroy_incoming(8), &end), "another id");
+        assert!(may(destroy_incoming(7), &arriving()), "gone already");
         assert!(!may(Action::Demote(r0()), &end), "it is in use");
         assert!(!may(Action::EndArrivalOrVisit, &end));
         end.receive_lock_holder = Some(LockHolder::running("pid 1"));
         assert!(!may(Action::AdoptIncoming { id: 7 }, &end));
         end.receive_lock_holder = None;
         end.domains = vec![copy(DomainNameKind::Incoming, "-b----")];
-        assert!(
-            !may(
-                Action::Destroy {
-                    name_kind: DomainNameKind::Incoming,
-                    id: 7
-                },
-                &end
-            ),
-            "it executes"
-        );
+        assert!(!may(destroy_incoming(7), &end), "it executes");
         end.domains = vec![
             copy(DomainNameKind::Incoming, "--p---"),
             copy(DomainNameKind::Plain, "-b----"),

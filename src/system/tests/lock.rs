@@ -7,6 +7,7 @@ use crate::system::tests::{
 use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, System};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
+use std::process::Child;
 use std::time::Duration;
 
 /// Waits until the lock is free. When another test starts a program, the new process has all files
@@ -15,6 +16,19 @@ fn until_free(real: &RealSystem) {
     until(real, "the lock is free", || {
         real.lock_holder("web").is_none().then_some(())
     });
+}
+
+fn until_it_waits(real: &RealSystem) {
+    until(real, "it waits", || {
+        real.lock_holder("waiting")
+            .filter(|who| who.purpose == "waiting")
+    });
+}
+
+fn stop_waiting(real: &RealSystem, holder: &mut Child) {
+    let was_signalled = real.signal_lock_holder("waiting", LockSignal::Stop);
+    assert!(was_signalled.unwrap());
+    assert!(holder.wait().unwrap().success());
 }
 
 #[test]
@@ -187,10 +201,7 @@ fn a_holder_that_is_stopped_is_called_so() {
         .spawn()
         .unwrap();
     let pid = rustix::process::Pid::from_child(&holder);
-    until(&real, "it waits", || {
-        real.lock_holder("waiting")
-            .filter(|who| who.purpose == "waiting")
-    });
+    until_it_waits(&real);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     let who = until(&real, "it is stopped", || {
         real.lock_holder("waiting")
@@ -220,11 +231,7 @@ fn a_holder_that_is_stopped_is_called_so() {
     until(&real, "it goes on", || {
         (real.lock_holder("waiting").unwrap().state == LockHolderState::Running).then_some(())
     });
-    assert!(
-        real.signal_lock_holder("waiting", LockSignal::Stop)
-            .unwrap()
-    );
-    assert!(holder.wait().unwrap().success());
+    stop_waiting(&real, &mut holder);
 }
 
 /// If `/run` is full, the lock file exists, and its text is missing.
@@ -235,17 +242,10 @@ fn a_holder_without_a_text_is_found_in_proc_locks() {
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    until(&real, "it waits", || {
-        real.lock_holder("waiting")
-            .filter(|who| who.purpose == "waiting")
-    });
+    until_it_waits(&real);
     fs::write(root.path().join("run/xen-migrate/waiting.lock"), "").unwrap();
     assert!(real.lock_holder("waiting").is_some());
-    assert!(
-        real.signal_lock_holder("waiting", LockSignal::Stop)
-            .unwrap()
-    );
-    assert!(holder.wait().unwrap().success());
+    stop_waiting(&real, &mut holder);
     assert!(
         !real
             .signal_lock_holder("waiting", LockSignal::Stop)
@@ -272,18 +272,11 @@ fn an_upgrade_hides_no_holder() {
             .filter_map(|(name, value)| Some((name, value?))),
     );
     let mut holder = command.stdout(std::process::Stdio::null()).spawn().unwrap();
-    until(&real, "it waits", || {
-        real.lock_holder("waiting")
-            .filter(|who| who.purpose == "waiting")
-    });
+    until_it_waits(&real);
     // This is how dpkg and symlinks.sh replace the file. The test itself runs a third file of the
     // same name.
     fs::rename(&newer, &older).unwrap();
-    assert!(
-        real.signal_lock_holder("waiting", LockSignal::Stop)
-            .unwrap()
-    );
-    assert!(holder.wait().unwrap().success());
+    stop_waiting(&real, &mut holder);
     until(&real, "the lock is free", || {
         real.lock_holder("waiting").is_none().then_some(())
     });
