@@ -45,25 +45,32 @@ pub(super) fn add_to_report<'a>(
     unknown.extend(fleet.unknown_guest_problems(&guests, is_silent));
     guests.retain(|domu| !is_listed(&domu.name) && may_be_on_lost_peer(domu));
 
-    let mut down = guests.iter().filter(|domu| domu.verdict() == Verdict::Down);
-    let can_start_one = down.any(|domu| domu.here().can_start());
+    let mut down = Vec::from_iter(&guests);
+    down.retain(|domu| domu.verdict() == Verdict::Down);
+    let can_start_one = down.iter().any(|domu| domu.here().can_start());
     for (host, no_answer) in fleet.unanswered_hosts() {
         let mut advice = Vec::new();
         if !without_config.is_empty() {
             let names = join(&without_config, ", ");
             advice.push(Advice::Do(msg!("These were running there: {}", names)));
         }
-        let needs_failover =
-            can_start_one && fleet.may_be_dead(host) && !fleet.here.has_declared_dead(host);
+        let dead = slice::from_ref(host);
+        let orphans = Vec::from_iter(
+            down.iter()
+                .filter(|it| it.is_orphan(dead))
+                .map(|it| &it.name),
+        );
         // Only all hosts together show what helps a guest that cannot start here.
-        if needs_failover
-            && fleet
-                .domus_left_down(&guests, slice::from_ref(host))
-                .is_empty()
+        if can_start_one
+            && fleet.may_be_dead(host)
+            && !fleet.here.has_declared_dead(host)
+            && fleet.domus_left_down(&guests, dead).is_empty()
         {
             advice.push(Advice::failover_all_if_dead(host));
+        } else if fleet.may_be_dead(host) && !orphans.is_empty() {
+            advice.push(Advice::Do(msg!("Still down: {}", join(orphans, ", "))));
         }
-        if needs_failover || !advice.is_empty() {
+        if !advice.is_empty() {
             advice.push(OwnCommand::StatusOfFleet.as_see());
             report.add_missing_host(host, Note::new(no_answer.describe(), advice));
         }

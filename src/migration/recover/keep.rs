@@ -181,6 +181,13 @@ impl SplitRepair<'_> {
                 )),
                 Err(failure) => context.err(msg!("{}: {}", domu.name, failure.text())),
             }
+            // `rebalance` starts nothing.
+            if exits.last() == Some(&Exit::Done) && domu.current_host().is_none() {
+                let start =
+                    OwnCommand::Start(&domu.name).as_fix_if(msg!("{} should run", domu.name));
+                let start = context.advice(&start.on(self.keeper), &self.fleet.here.host);
+                context.out(msg!("  {}", start));
+            }
         }
         if exits.contains(&Exit::Done) {
             context.out(msg!(

@@ -38,12 +38,16 @@ impl MissingHosts<'_> {
         }
         let mut advice = commands_for_stopped_at_home(dead, orphans);
         let down_count = orphans.down_domu_count() + without_config.len();
-        if down_count == 0 || !self.fleet.domus_stalled_by(dead).is_empty() {
-            advice.extend(self.advice_for_next_starts(dead));
+        let mut up = self.fleet.up_without_answer();
+        let is_clear = down_count == 0 && !up.any(|(_, no_answer)| no_answer.has_responded());
+        let for_next_starts = self.advice_for_next_starts(dead);
+        let is_needed = down_count > without_host.len() || !for_next_starts.is_empty();
+        if is_clear || !self.fleet.domus_stalled_by(dead).is_empty() {
+            advice.extend(for_next_starts);
         }
         let takes_old_data = false;
         if advice.is_empty()
-            && down_count > without_host.len()
+            && is_needed
             && let Advice::If(is_dead, command) = self.whole_failover(dead, &[], takes_old_data)
         {
             let condition = msg!("{}, and {}", is_dead, msg!("that is resolved"));

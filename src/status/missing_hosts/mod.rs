@@ -145,9 +145,16 @@ impl<'a> MissingHosts<'a> {
         let plan = self
             .fleet
             .plan_failover(domus, dead, PlanLimits::WITH_OLD_DATA);
-        for orphan in &mut orphans.to_start {
+        for mut orphan in std::mem::take(&mut orphans.to_start) {
             if let Some(host) = plan.host_of(&orphan.domu) {
                 orphan.start_on = Some(host.clone());
+            }
+            let domu = self.domus.iter().find(|domu| domu.name == orphan.domu);
+            match domu.and_then(Domu::responder_in_the_way) {
+                Some(why) => orphans
+                    .skipped
+                    .push((orphan, SkipReason::Refused(why.into()))),
+                None => orphans.to_start.push(orphan),
             }
         }
         (orphans, plan)

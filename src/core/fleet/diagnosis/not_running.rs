@@ -11,6 +11,7 @@
 
 use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
@@ -184,7 +185,13 @@ impl<'a> Domu<'a> {
             } else if let Some(why) = self.start_refusal_on(&each.host) {
                 let what = msg!("stopped, and cannot start: {}", why.what);
                 let sound = self.failover_to_sound_replica(&each.host);
-                let advice = sound.map_or(why.advice, |it| vec![it]);
+                let mut advice = sound.map_or(why.advice, |it| vec![it]);
+                let mut peers = self.here().links().filter_map(DrbdLink::host);
+                if advice.is_empty()
+                    && peers.any(|it| self.answer_status(it) == AnswerStatus::NotAsked)
+                {
+                    advice.push(OwnCommand::StatusOfFleet.as_see());
+                }
                 each.problem = Problem::CannotStart(Note::new(what, advice));
             }
         }

@@ -13,7 +13,9 @@ use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::start_order;
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName, unique};
+use crate::msg;
 
 /// What the plan may and may not do.
 #[derive(Debug, Clone, Copy, Default)]
@@ -67,7 +69,9 @@ impl Fleet {
         left.extend(orphans.maybe_running_elsewhere.iter().map(|(domu, _)| domu));
         left.extend(plan.without_room.iter().map(|request| &request.domu));
         left.retain(|domu| plan.host_of(domu).is_none() && !self.may_get_config(domu));
-        left.into_iter().cloned().collect()
+        let is_blocked = |domu: &&DomuName| self.domu(domu).responder_in_the_way().is_some();
+        left.extend(orphans.down_domus().filter(is_blocked));
+        unique(left.into_iter().cloned())
     }
 
     /// Whether a survivor has the domU in a list, and no config. A failover then makes a copy.
@@ -151,6 +155,17 @@ impl<'a> Domu<'a> {
                 link.may_lead_to(failed) && link.peer.is_some_and(|it| it.out_of_sync_kib() > 0)
             })
         })
+    }
+
+    /// A host that responds without answering, and that DRBD does not reach, may be running the
+    /// domU. No failover starts it then.
+    pub(crate) fn responder_in_the_way(&self) -> Option<Message> {
+        let mut lost = Vec::from_iter(self.disks().flat_map(|disk| &disk.links));
+        lost.retain(|link| !link.is_connected());
+        let (host, no_answer) = self.fleet?.up_without_answer().find(|(host, no_answer)| {
+            no_answer.has_responded() && lost.iter().any(|link| link.leads_to(host))
+        })?;
+        Some(msg!("{} may be up: {}", host, no_answer.in_one_line()))
     }
 
     /// Whether a failover starts the domU only with the consent to old data.
