@@ -45,7 +45,8 @@ pub(super) fn is_needed(
     for site in layout.sites_with_disks() {
         with_rounding = with_rounding.max(GrowingVolume::find(site, survey)?.size_for(size)?);
     }
-    if present > with_rounding {
+    // The operator types the size that we show, which is rounded too.
+    if present > with_rounding && present.to_string() != size.to_string() {
         return Err(msg!(
             "{} has {} already, and a disk cannot shrink.",
             name,
