@@ -7,7 +7,7 @@ use super::report::ProblemReport;
 use super::report::ReportedFleet;
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
-use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location};
+use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location, NoAnswerKind};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::Diagnostic;
@@ -179,7 +179,9 @@ fn add_hosts_not_included(
                     join(domus, ", ")
                 )));
             }
-            if !no_answer.is_silence() {
+            if no_answer.kind == NoAnswerKind::OtherMachine {
+                advice.extend(no_answer.advice.clone());
+            } else if !no_answer.is_silence() {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other")));
             } else if may_be_retired(fleet, listed, host) {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("it is to go")));

@@ -1,6 +1,6 @@
 //! Chooses the advice for a domU that needs `recover`, which can do little without the other host.
 
-use super::hosts::AnswerStatus;
+use super::hosts::{AnswerStatus, NoAnswerKind};
 use super::problem::Problem;
 use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::words::advice::Advice;
@@ -71,6 +71,11 @@ impl Domu<'_> {
         let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
             return vec![Advice::recover(name)];
         };
+        // A new machine cannot be asked until a person has accepted its host key.
+        let no_answer = self.fleet.and_then(|fleet| fleet.no_answer(host));
+        if no_answer.is_some_and(|it| it.kind == NoAnswerKind::OtherMachine) {
+            return Vec::from_iter(no_answer.and_then(|it| it.advice.clone()));
+        }
         let later = Advice::recover_once_reachable(name, host);
         let mut links = on.links();
         let is_lost = links.any(|link| link.may_lead_to(host) && link.is_trying_to_connect());
