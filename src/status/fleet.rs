@@ -199,6 +199,15 @@ fn may_be_retired(fleet: &Fleet, listed: &[Domu<'_>], host: &HostName) -> bool {
     distant.contains(host) && !inventories.any(|it| it.has_job_with(host)) && down.is_empty()
 }
 
+/// Whether the host was failed over, and has a replica of a disk that another host lacks.
+fn can_be_replaced_by_others(fleet: &Fleet, host: &HostName) -> bool {
+    let all = fleet.inventories();
+    let has_taker = |name| all.iter().any(|it| it.resource_config(name).is_none());
+    let mut disks = all.iter().flat_map(|it| &it.configured);
+    fleet.has_been_absent_since_declared(host)
+        && disks.any(|it| it.has_host(host) && has_taker(&it.resource))
+}
+
 /// For a domU that no answer has, while some answers are missing.
 pub(super) fn may_be_on_unanswered_host(fleet: &Fleet, domu: &DomuName) -> Message {
     let mut hosts: Vec<&HostName> = fleet.unanswered_hosts().map(|(host, _)| host).collect();
@@ -284,6 +293,14 @@ pub(super) fn problems<'a>(
     }
     for (host, no_answer) in fleet.unanswered_hosts() {
         let mut note = missing.note(host, no_answer);
+        if note.advice.is_empty() && can_be_replaced_by_others(fleet, host) {
+            let moves = OwnCommand::MoveDisk {
+                name: "ALL",
+                from: host,
+                to: None,
+            };
+            note.advice.push(moves.as_fix_if(msg!("it is to go")));
+        }
         if let Some(remark) = fleet.here.remembered.maintenance_remark(host) {
             note.advice.insert(0, remark);
         }
