@@ -11,12 +11,13 @@ use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
 use crate::core::right_host::future_home;
+use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, join, unique};
-use crate::disk::kept::may_have_kept_volumes;
+use crate::disk::kept::kept_generations;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
@@ -122,29 +123,33 @@ pub(super) fn restore_if_blank(
         notes.extend(unrestored(&restoration));
     }
     if let Some(mut note) = fleet.lost_replicas_note(&fleet.here, &[]) {
-        let rebuild = OwnCommand::RebuildDisk("ALL", &fleet.here.host);
-        note.advice = vec![Advice::Then(rebuild.to_string())];
+        if !fleet.here.lost_replicas.may_have_volumes() {
+            let rebuild = OwnCommand::RebuildDisk("ALL", &fleet.here.host);
+            note.advice = vec![Advice::Then(rebuild.to_string())];
+        }
         notes.push(note.to_message());
     }
     Ok(notes)
 }
 
 /// If this host is new in the place of another, adds to its inventory which replicas it has lost.
-/// A volume that has outlasted the installation is not lost, and may have the newest data.
 fn find_lost_replicas(system: &dyn System, fleet: &mut Fleet) {
     let found = fleet.replicas_of_predecessor();
     if found.is_empty() || !domu_lists::has_never_sent(system) {
         return;
     }
+    let names = unique([found, fleet.here.lost_replicas.names.clone()].concat());
     let mut paths = Vec::new();
     for there in fleet.inventories() {
         let configured = there.configured.iter();
-        let lost = configured.filter(|it| found.contains(&it.resource));
+        let lost = configured.filter(|it| names.contains(&it.resource));
         paths.extend(lost.flat_map(|it| &it.volumes).map(|it| it.disk.as_str()));
     }
-    if !may_have_kept_volumes(system, &paths) {
-        fleet.here.lost_replicas = unique([found, fleet.here.lost_replicas.clone()].concat());
-    }
+    let kept_generations = kept_generations(system, &paths);
+    fleet.here.lost_replicas = LostReplicas {
+        names,
+        kept_generations,
+    };
 }
 
 fn restored_lines(restoration: &Restoration) -> Vec<String> {

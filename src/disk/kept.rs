@@ -3,20 +3,28 @@
 use super::image::read_superblock;
 use super::lvm;
 use crate::core::storage::lvm::LvmVolume;
+use crate::core::words::size::Size;
 use crate::host::act::services::exists;
 use crate::host::observe::block_layers::sectors_of;
 use crate::system::System;
 
-/// `paths` are the backing devices of those replicas on the other hosts. Here they may have other
-/// names, so any unused logical volume with DRBD's metadata counts too.
-pub(crate) fn may_have_kept_volumes(system: &dyn System, paths: &[&str]) -> bool {
-    if paths.iter().any(|path| sectors_of(system, path).is_some()) {
-        return true;
+/// The data generations at `paths`, the backing devices of those replicas on the other hosts. `None`
+/// if nothing was kept. The volumes may have other names here, so any unused one with DRBD's
+/// metadata counts as kept too.
+pub(crate) fn kept_generations(system: &dyn System, paths: &[&str]) -> Option<Vec<u64>> {
+    let (mut generations, mut is_kept) = (Vec::new(), false);
+    for path in paths {
+        if let Some(sectors) = sectors_of(system, path) {
+            is_kept = true;
+            let superblock = read_superblock(system, path, Size(sectors * 512));
+            generations.extend(superblock.ok().flatten().map(|it| it.generation));
+        }
     }
-    match lvm::volumes(system) {
+    is_kept |= match lvm::volumes(system) {
         Ok(volumes) => volumes.iter().any(|it| may_be_unused_replica(system, it)),
         Err(_) => exists(system, "/sbin/lvs"),
-    }
+    };
+    is_kept.then_some(generations)
 }
 
 /// A volume that is not active cannot be read, and so may be one.

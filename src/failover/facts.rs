@@ -174,17 +174,20 @@ fn ask_hosts_and_plan(
     }
 }
 
-/// Adds to the snapshot of this host which of its disks are ahead of the blank hosts.
+/// Notes in the snapshot of this host which of its disks are ahead of the blank hosts.
 fn add_blank_hosts_left_behind(system: &dyn System, gate: &StartCheck<'_>, fleet: &mut Fleet) {
     let drbd = &gate.host_state.drbd;
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         for here in &mut fleet.here.snapshots {
-            for name in &there.lost_replicas {
+            let lost = &there.lost_replicas;
+            for name in &lost.names {
+                let entry = (name.clone(), there.host.clone());
+                here.ahead_of_absent_hosts.retain(|it| *it != entry);
                 if here.any_replica(name).is_some()
-                    && drbd.bitmap_uuids(system, name, &there.host).is_some()
+                    && let Some(uuids) = drbd.bitmap_uuids(system, name, &there.host)
+                    && lost.has_nothing_after(&uuids)
                 {
-                    here.ahead_of_absent_hosts
-                        .push((name.clone(), there.host.clone()));
+                    here.ahead_of_absent_hosts.push(entry);
                 }
             }
         }

@@ -130,6 +130,7 @@ impl<'a> DeadHosts<'a> {
 
     /// Whether the host has lost its replica, and either the disk here has gone on without that, or
     /// the operator has named the domU. Nobody has called that host dead, so its last writes count.
+    /// If they may be on a volume that it has kept, DRBD has to compare that first.
     fn may_go_without_blank_host(&self, name: &ResourceName, host: &HostName) -> bool {
         let (there, here) = (self.facts.fleet.inventory_of(host), self.facts.domu.here());
         let mut ahead_of = here
@@ -143,7 +144,10 @@ impl<'a> DeadHosts<'a> {
             .permit
             .as_ref()
             .is_ok_and(is_failover_by_name);
-        there.is_some_and(|it| it.lost_replicas.contains(name)) && (is_ahead || is_named)
+        let lost = there.map(|it| &it.lost_replicas);
+        lost.is_some_and(|it| {
+            it.contains(name) && (is_ahead || (is_named && !it.may_have_volumes()))
+        })
     }
 
     /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or

@@ -5,8 +5,8 @@
 //!
 //! A lost replica lets starts go without the host, so what a host fails to show is no evidence of
 //! it: its `/var` may not be mounted, or its volumes be late. A person's `setup ALL` or `init` must
-//! have found the host new ([`Fleet::replicas_of_predecessor`]) and without its volumes, and the
-//! host have saved that.
+//! have found the host new ([`Fleet::replicas_of_predecessor`]) and the host have saved that,
+//! with the generations on any volumes that it has kept.
 
 use super::domu::Domu;
 use super::hosts::Fleet;
@@ -32,7 +32,7 @@ impl Fleet {
     pub(crate) fn blank<'a>(&'a self, host: &'a Inventory) -> Option<Blank<'a>> {
         let mut domus = self.domus_with_lost_entry(host);
         domus.extend(self.domus_with_lost_boot_config(host));
-        let mut replicas = Vec::from_iter(&host.lost_replicas);
+        let mut replicas = Vec::from_iter(&host.lost_replicas.names);
         // A replica may have moved to another host since.
         replicas.retain(|name| self.replicas_expected_on(&host.host).contains(name));
         (!domus.is_empty() || !replicas.is_empty()).then_some(Blank { domus, replicas })
@@ -68,6 +68,16 @@ impl Fleet {
         if replicas.is_empty() {
             return None;
         }
+        let names = join(&replicas, ", ");
+        if host.lost_replicas.may_have_volumes() {
+            let what = msg!("blank, but it may have kept the volumes of: {}", names);
+            let copy = msg!(
+                "Copy the resource from a peer's drbd.conf to {}, and run there: {}",
+                host.host,
+                "drbdadm adjust all"
+            );
+            return Some(Note::new(what, [Advice::Do(copy)]));
+        }
         let mut advice = Vec::new();
         for domu in domus {
             if domu.disks().any(|disk| replicas.contains(&disk.name()))
@@ -80,7 +90,7 @@ impl Fleet {
         }
         let rebuild = OwnCommand::RebuildDisk("ALL", &host.host);
         advice.push(rebuild.as_fix_if(msg!("their logical volumes are gone")));
-        let what = msg!("blank, without its replicas of: {}", join(replicas, ", "));
+        let what = msg!("blank, without its replicas of: {}", names);
         Some(Note::new(what, advice))
     }
 }

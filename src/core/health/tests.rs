@@ -48,7 +48,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         damaged_marks: Default::default(),
         received_lists: Default::default(),
         listed_domus: None,
-        lost_replicas: vec![],
+        lost_replicas: Default::default(),
         may_go_down: false,
         taken_over: Default::default(),
         stalled_resyncs: Default::default(),

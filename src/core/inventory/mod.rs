@@ -41,6 +41,7 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::ReceivedLists;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::LastPrimaries;
+use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::notes::{StopMark, Takeover};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::stored::status_file::{Moment, StateEntry};
@@ -197,8 +198,8 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listed_domus: Option<BTreeSet<DomuName>>,
     /// As in a [`DomuSnapshot`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lost_replicas: Vec<ResourceName>,
+    #[serde(default, skip_serializing_if = "LostReplicas::is_empty")]
+    pub lost_replicas: LostReplicas,
     /// The host's free memory and interfaces, and what each domU needs of them. Releases before
     /// 0.4.0 do not send it, and an answer with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

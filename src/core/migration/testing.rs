@@ -181,7 +181,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         offers: None,
         ignored_checks: vec![],
         max_pause: None,
-        lost_replicas: vec![],
+        lost_replicas: Default::default(),
         crash: None,
         is_rebooting: false,
     }

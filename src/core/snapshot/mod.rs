@@ -50,6 +50,7 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::needs::Needs;
 use crate::core::storage::{self, DiskSnapshot};
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::notes::{AbandonedData, DomuNotes, StopMark, Takeover};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::wire::WireAbilities;
@@ -198,8 +199,8 @@ pub struct DomuSnapshot {
     pub ahead_of_absent_hosts: Vec<(ResourceName, HostName)>,
 
     /// The resources that were missing when the host was found blank, and that are down.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lost_replicas: Vec<ResourceName>,
+    #[serde(default, skip_serializing_if = "LostReplicas::is_empty")]
+    pub lost_replicas: LostReplicas,
 
     // The memory stream.
     /// What the host can do with the memory stream. `None`: an older version, which knows only the

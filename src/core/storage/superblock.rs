@@ -1,6 +1,7 @@
 //! The superblock of DRBD's internal metadata, whose first fields are alike in 8.4 and 9. `drbdmeta`
 //! would need a minor that is free to read it.
 
+use crate::core::drbd::generation::ROLE_BIT;
 use crate::core::words::size::Size;
 use std::ops::Range;
 
@@ -11,6 +12,8 @@ const CONSISTENT: u32 = 1;
 
 pub(crate) struct Superblock {
     device_sectors: u64,
+    /// The current UUID, without the role.
+    pub generation: u64,
     pub is_consistent: bool,
     metadata_sectors: u32,
 }
@@ -26,6 +29,7 @@ impl Superblock {
         let u32_at = |at: usize| Some(u32::from_be_bytes(*block.get(at..)?.first_chunk()?));
         MAGICS.contains(&u32_at(60)?).then_some(Superblock {
             device_sectors: u64_at(0)?,
+            generation: u64_at(8)? & !ROLE_BIT,
             is_consistent: u32_at(56)? & CONSISTENT != 0,
             metadata_sectors: u32_at(64)?,
         })

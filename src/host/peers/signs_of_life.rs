@@ -64,7 +64,7 @@ pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectErr
 /// A replica that has a disk again may get data that no other host has.
 fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
     let _ = LOST_REPLICAS.update(system, |lost| {
-        lost.retain(|name| {
+        lost.names.retain(|name| {
             let mut volumes = drbd
                 .kernel_replica(name)
                 .into_iter()

@@ -4,6 +4,7 @@ use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
+use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::status_file::Moment;
 use crate::core::stored::watched_peers::WatchedPeer;
 use crate::core::words::names::{HostName, ResourceName};
@@ -56,7 +57,7 @@ pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Recor
 
 /// The replicas that this host lacked when it was found blank, and has not had since. Only an entry
 /// lets another host go without this one.
-pub(crate) const LOST_REPLICAS: Record<Vec<ResourceName>> = Record::new(
+pub(crate) const LOST_REPLICAS: Record<LostReplicas> = Record::new(
     "/var/lib/xen-migrate/lost-replicas.json",
     Rules {
         if_full: IfFull::RemoveOld,

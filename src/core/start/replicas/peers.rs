@@ -214,7 +214,7 @@ pub(in crate::core::start) fn advice_to_recover_without(
 /// because `failover` would refuse to declare that host dead.
 fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Note {
     let host = &there.host;
-    if there.lost_replicas.contains(name) {
+    if there.lost_replicas.contains(name) && !there.lost_replicas.may_have_volumes() {
         let what = msg!(
             "{} is blank, and DRBD {} here may lack its last writes",
             host,

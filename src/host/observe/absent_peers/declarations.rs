@@ -11,6 +11,7 @@ use crate::core::drbd::Role;
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
+use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::status_file::StateEntry;
 use crate::core::words::names::ResourceName;
 use crate::host::observe::hostname;
@@ -126,16 +127,16 @@ impl DrbdState {
     }
 
     /// The replicas that this host has lost, and of which DRBD shows that they are down.
-    pub(crate) fn lost_replicas(&self, system: &dyn System) -> Vec<ResourceName> {
-        let mut names = LOST_REPLICAS.known_entries(system);
-        names.retain(|name| {
+    pub(crate) fn lost_replicas(&self, system: &dyn System) -> LostReplicas {
+        let mut lost = LOST_REPLICAS.known_entries(system);
+        lost.names.retain(|name| {
             self.read_errors.is_empty() && !self.kernel_replica(name).is_some_and(|it| it.is_up())
         });
-        names
+        lost
     }
 
     /// A host that answers that it has lost a replica counts like a dead one, if the disk here is
-    /// ahead of it. Otherwise the last writes may be on volumes that it has kept, and cannot see.
+    /// ahead of it, and it has kept no volume with later writes.
     pub(crate) fn blank_peers(
         &self,
         system: &dyn System,
@@ -144,9 +145,10 @@ impl DrbdState {
     ) -> Vec<DiskDeclaration> {
         let mut peers = Vec::new();
         for there in answers {
-            for name in &there.lost_replicas {
+            for name in &there.lost_replicas.names {
                 if resources.contains(&name)
                     && let Some(uuids) = self.bitmap_uuids(system, name, &there.host)
+                    && there.lost_replicas.has_nothing_after(&uuids)
                 {
                     peers.push(DiskDeclaration {
                         resource: name.clone(),
