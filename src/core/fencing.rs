@@ -74,6 +74,10 @@ pub enum DataState {
     Newer,
     /// The data is neither newer nor bad. The other host's data may be as good.
     Good,
+    /// The host is blank, and has the resource down. Its snapshot shows that, so this is never sent.
+    Blank {
+        may_have_volumes: bool,
+    },
 }
 
 /// Judges the data of the host that is asked. `replica` is the resource in its kernel, and
@@ -241,7 +245,7 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     // If the peer itself says that its data is bad, that is proof enough without the cluster.
     match lost.peer_data {
         Some(DataState::Outdated) => return Answer(PeerOutdated),
-        Some(DataState::Inconsistent) => return Answer(PeerInconsistent),
+        Some(DataState::Inconsistent | DataState::Blank { .. }) => return Answer(PeerInconsistent),
         _ => {}
     }
     if !lost.is_primary {

@@ -252,7 +252,9 @@ fn ask_peer(
     } else {
         remote.data_state(resource)
     };
-    if signs_of_life::record_if_responded(system, peer, &answer) && !is_primary {
+    // The start has not taken a blank host for dead, so its answer must not end the promotion.
+    let is_blank = matches!(answer, Ok(DataState::Blank { .. }));
+    if signs_of_life::record_if_responded(system, peer, &answer) && !is_blank && !is_primary {
         system.log_error(heard_peers::save(system, resource, peer));
     }
     if let Err(why) = &answer {

@@ -109,7 +109,10 @@ fn start_without_missing_peers(
     let has_unusable_data = |peer: &MissingPeer| {
         let remote = RemoteHost::new(context.system, &host_state.host, &peer.host);
         let state = remote.data_state(&peer.resource);
-        matches!(state, Ok(DataState::Outdated | DataState::Inconsistent))
+        match state {
+            Ok(DataState::Blank { may_have_volumes }) => !may_have_volumes,
+            _ => matches!(state, Ok(DataState::Outdated | DataState::Inconsistent)),
+        }
     };
     if missing.iter().all(has_unusable_data) {
         check_old_data_notes(context, &host_state.host, &resources)?;

@@ -174,7 +174,8 @@ impl RemoteHost<'_> {
         };
         let there = self.inspect(&domu, std::slice::from_ref(resource))?;
         if there.lost_replicas.contains(resource) {
-            return Ok(DataState::Inconsistent);
+            let may_have_volumes = there.lost_replicas.may_have_volumes();
+            return Ok(DataState::Blank { may_have_volumes });
         }
         match there.replica(resource) {
             Some(snapshot) => Ok(data_state(
