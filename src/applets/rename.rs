@@ -6,25 +6,23 @@
 //! operator, so for that there is only advice.
 
 use crate::core::config::migrate_tab;
-use crate::core::drbd::ResourceConfig;
 use crate::core::login::AUTHORIZED_KEYS;
-use crate::core::stored::rename::{HostRename, peer_of_key};
+use crate::core::stored::rename::HostRename;
 use crate::core::stored::status_file::PATH as STATE_FILE;
 use crate::core::words::advice::{self, Advice};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, has_host};
+use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::read_drbd_conf;
+use crate::host::observe::renames::{names_of_keys, peers_without_key};
 use crate::host::store::{self, status_file};
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::{System, To};
 use std::io;
 use std::path::Path;
-
-const KEY_FOLDER: &str = "/root/.ssh";
 
 pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
     let system = context.system;
@@ -80,21 +78,6 @@ fn refuse_if_two_hosts(
     Err(Failure::new(Exit::Refused, text))
 }
 
-/// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
-/// out, because they need no key.
-fn peers_without_key(system: &dyn System, resources: &[ResourceConfig]) -> Vec<HostName> {
-    let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
-    let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
-    let peers = resources.iter().flat_map(|resource| &resource.peers);
-    let names = peers
-        .filter(|peer| !peer.diskless)
-        .flat_map(|peer| &peer.hosts);
-    let hosts = names.filter_map(|name| name.parse().ok());
-    hosts
-        .filter(|host| !has_host(&peers_with_key, host))
-        .collect()
-}
-
 fn print_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
     context.out(msg!("{}: {} is now {}.", path, rename.old, rename.new));
 }
@@ -117,10 +100,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
             "There are two migration keys, and the older one is not used: {}",
             from
         );
-        let replace_new_key = format!(
-            "rm {to} {to}.pub; {} --renamed-from {old}",
-            OwnCommand::Setup(us.as_str())
-        );
+        let replace_new_key = format!("rm {to} {to}.pub; {}", OwnCommand::Rename(old, us));
         let advice = Advice::If(msg!("the peers accept only that one"), replace_new_key);
         context.print_with_advice(To::Err, &what, &[advice]);
         return Ok(false);
@@ -144,21 +124,6 @@ fn key_path_of(system: &dyn System, host: &HostName) -> Option<String> {
     }
 }
 
-/// The hosts after which a migration key here is named.
-fn names_of_keys(system: &dyn System) -> Vec<HostName> {
-    let mut names = Vec::new();
-    for file in system.list(Path::new(KEY_FOLDER)).unwrap_or_default() {
-        if let Some(name) = file.strip_prefix("xen-migrate-")
-            && let Some(name) = name.strip_suffix(".pub")
-            && let Ok(name) = name.parse::<HostName>()
-            && ssh::has_key(system, &name)
-        {
-            names.push(name);
-        }
-    }
-    names
-}
-
 /// Warns of the existing keys before a new one is made. The caller has found no key for `us`, so
 /// all of them are named after another host. After a rename, the peers still accept the old one.
 pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
@@ -167,8 +132,7 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
             "Warning: there is a migration key for the host name {}.",
             old
         );
-        let command = format!("{} --renamed-from {old}", OwnCommand::Setup(us.as_str()));
-        let advice = Advice::If(msg!("this host was renamed"), command);
+        let advice = HostRename { old: &old, new: us }.advice();
         context.print_with_advice(To::Warning, &what, &[advice]);
     }
 }

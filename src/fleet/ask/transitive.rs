@@ -6,9 +6,11 @@ use crate::core::fleet::{
     HostAnswer, NoAnswer, NoAnswerKind, leave_silent_hosts_out_of_setup, mark_mistyped_hosts,
 };
 use crate::core::inventory::Inventory;
+use crate::core::stored::rename::HostRename;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{HostName, add_host};
+use crate::host::observe::renames;
 use crate::host::peers::Peers;
 use crate::msg;
 use crate::peer::other_addresses::OtherAddressProbes;
@@ -46,7 +48,10 @@ pub(super) fn ask_through(
     let this_host = &here.host;
     hosts.retain(|host| !host.same_host(this_host));
     if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
-        return hosts.iter().map(no_key).collect();
+        let old_name = renames::own_old_name(system, this_host);
+        let new = this_host;
+        let rename = old_name.as_ref().map(|old| HostRename { old, new });
+        return hosts.iter().map(|host| no_key(host, rename)).collect();
     }
     let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
     let mut answers: Vec<HostAnswer> = Vec::new();
@@ -166,13 +171,14 @@ fn with_probe_result(
 }
 
 /// The error for a host that was not asked, because this one has no migration key.
-fn no_key(host: &HostName) -> HostAnswer {
+fn no_key(host: &HostName, rename: Option<HostRename<'_>>) -> HostAnswer {
+    let setup = OwnCommand::Setup(host.as_str()).as_fix_if(msg!("{} is up", host));
     HostAnswer {
         host: host.clone(),
         answer: Err(NoAnswer {
             kind: NoAnswerKind::NoKey,
             detail: "no migration key here".to_string(),
-            advice: Some(OwnCommand::Setup(host.as_str()).as_fix_if(msg!("{} is up", host))),
+            advice: Some(rename.map_or(setup, HostRename::advice)),
         }),
     }
 }

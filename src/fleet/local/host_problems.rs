@@ -8,6 +8,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
+use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
 use crate::host::old_copies;
 use crate::host::store::{domu_lists, growing_disks, settings, write_probe};
@@ -99,6 +100,7 @@ impl LocalStatus {
     /// * failed disks of domUs that are not listed,
     /// * unlisted guests that a failover has left down,
     /// * configs from which nothing can start,
+    /// * an unfinished rename of a host,
     /// * a list of domUs that a standby may lack,
     /// * a state file in which a failover could not be recorded,
     /// * unfinished work of `disk`, old copies, and domUs with their disks on different standbys,
@@ -109,6 +111,7 @@ impl LocalStatus {
         let mut problems = self.failed_disk_problems();
         problems.extend(self.unstarted_guest_problem(system));
         problems.extend(self.config_problems(system));
+        problems.extend(renames::problem(system, &self.host_state));
         problems.extend(domu_lists::problems(system));
         problems.extend(growing_disks::problems(system, &self.old_copies));
         problems.extend(self.unwritable_state_problem(system));

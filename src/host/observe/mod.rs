@@ -34,5 +34,6 @@ mod nested_groups;
 mod pci;
 pub(crate) mod placement;
 pub(crate) mod readiness;
+pub(crate) mod renames;
 mod shared_resources;
 mod xendomains;

@@ -126,8 +126,8 @@ fn foreign_file_error(path: &str, writer: &HostName, us: &HostName) -> InspectEr
         writer,
         status
     );
-    let rename = format!("{} --renamed-from {writer}", OwnCommand::Setup(us.as_str()));
-    let renamed = Advice::If(msg!("this host was renamed"), rename);
+    let (old, new) = (writer, us);
+    let renamed = HostRename { old, new }.advice();
     InspectError::FaultyFile(Note::new(what, [Advice::Do(copied), renamed]))
 }
 

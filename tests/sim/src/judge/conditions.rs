@@ -205,7 +205,6 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("it was removed on purpose", only_a_person),
     ("it was copied from HOST", only_a_person),
     ("its config has changed", only_a_person),
-    ("this host was renamed", only_a_person),
     ("HOST was installed anew", only_a_person),
     ("the other hosts were set up with ALL", only_a_person),
     ("the peers accept only that one", only_a_person),

@@ -1,0 +1,82 @@
+//! Finds the migration keys that still have the old name of a renamed host.
+
+use crate::core::drbd::ResourceConfig;
+use crate::core::inventory::HostProblem;
+use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::stored::rename::{HostRename, peer_of_key};
+use crate::core::words::names::{HostName, has_host};
+use crate::host::observe::inspect::HostState;
+use crate::host::store::declared::FORMER_REPLICAS;
+use crate::msg;
+use crate::peer::ssh;
+use crate::system::System;
+use std::path::Path;
+
+const KEY_FOLDER: &str = "/root/.ssh";
+
+/// The problem that `setup --renamed-from` seems to be missing here, for this host or a peer.
+pub(crate) fn problem(system: &dyn System, state: &HostState) -> Option<HostProblem> {
+    let (old, new) = &match own_old_name(system, &state.host) {
+        Some(old) => (old, state.host.clone()),
+        None => names_of_renamed_peer(system, state)?,
+    };
+    let what = msg!("a migration key here is for {}, and none for {}", old, new);
+    Some(HostProblem::new(
+        what,
+        Some(HostRename { old, new }.advice()),
+    ))
+}
+
+/// The name of the migration key, if there is none for this host's present name.
+pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostName> {
+    if ssh::has_key(system, us) {
+        return None;
+    }
+    names_of_keys(system).pop()
+}
+
+/// A peer with a key that has left drbd.conf without a move, and one without a key that is in it.
+fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(HostName, HostName)> {
+    let old = state.received_lists(system).keys().find(|host| {
+        let has_moved = || {
+            let former = FORMER_REPLICAS.known_entries(system);
+            former.iter().any(|it| it.host.same_host(host))
+        };
+        !state.drbd.is_in_conf(host) && ssh::rights_of_peer(system, host).is_some() && !has_moved()
+    })?;
+    let new = peers_without_key(system, &state.drbd.conf.resources).pop()?;
+    Some((old.clone(), new))
+}
+
+/// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
+/// out, because they need no key.
+pub(crate) fn peers_without_key(
+    system: &dyn System,
+    resources: &[ResourceConfig],
+) -> Vec<HostName> {
+    let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
+    let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
+    let peers = resources.iter().flat_map(|resource| &resource.peers);
+    let names = peers
+        .filter(|peer| !peer.diskless)
+        .flat_map(|peer| &peer.hosts);
+    let hosts = names.filter_map(|name| name.parse().ok());
+    hosts
+        .filter(|host| !has_host(&peers_with_key, host))
+        .collect()
+}
+
+/// The hosts after which a migration key here is named.
+pub(crate) fn names_of_keys(system: &dyn System) -> Vec<HostName> {
+    let mut names = Vec::new();
+    for file in system.list(Path::new(KEY_FOLDER)).unwrap_or_default() {
+        if let Some(name) = file.strip_prefix("xen-migrate-")
+            && let Some(name) = name.strip_suffix(".pub")
+            && let Ok(name) = name.parse::<HostName>()
+            && ssh::has_key(system, &name)
+        {
+            names.push(name);
+        }
+    }
+    names
+}
