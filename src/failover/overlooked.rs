@@ -195,7 +195,8 @@ fn report_incomplete_answers(
             // Without a migration key this host never hears from the others. Then a missing answer
             // is normal, and does not make the result incomplete.
             if ssh::has_key(context.system, &fleet.here.host) {
-                report_problem(context, text, result);
+                let advice = no_answer.advice_unless_silent();
+                report_problem(context, Note::new(text, advice), result);
             } else {
                 context.err(text);
             }
