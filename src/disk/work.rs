@@ -206,9 +206,6 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
     let has_old_host_left = job
         .leaving_site()
         .is_some_and(|it| hosts.survey.find(&it.host).is_some());
-    // A dead host that keeps its replica has the old drbd.conf, so the move stays open for it.
-    let is_conf_owed =
-        job.leaving_site().is_some() && !job.is_cleanup() && hosts.survey.does_without_a_host(job);
     let order = DiskOrder::Finish {
         job: Box::new(job.clone()),
         has_old_host_left,
@@ -219,10 +216,6 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         .filter(|host| hosts.survey.find(host).is_some())
     {
         hosts.order(host, &order).map_err(failed)?;
-        if is_conf_owed && job.site(host).is_some() {
-            let save = DiskOrder::Save(vec![job.clone()]);
-            hosts.order(host, &save).map_err(failed)?;
-        }
     }
     for host in &mut hosts.survey.hosts {
         host.jobs.retain(|saved| saved.id != job.id);

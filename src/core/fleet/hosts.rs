@@ -16,7 +16,6 @@ use super::WitnessedGuests;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::core::words::similar::did_you_mean;
@@ -396,7 +395,7 @@ impl HostAnswer {
             answer: Err(NoAnswer {
                 kind: NoAnswerKind::KeyDenied,
                 detail: "it denies the migration key".to_string(),
-                advice: Some(OwnCommand::Setup(host.as_str()).as_fix()),
+                advice: None,
             }),
         }
     }
@@ -471,19 +470,6 @@ impl fmt::Display for NoAnswer {
         match &self.advice {
             Some(advice) => write!(f, "; {}", advice.to_message().english()),
             None => Ok(()),
-        }
-    }
-}
-
-/// Leaves the silent hosts out of an advised `setup ALL`, which they would make fail.
-pub(crate) fn leave_silent_hosts_out_of_setup(answers: &mut [HostAnswer]) {
-    let is_silent = |asked: &&HostAnswer| asked.answer.as_ref().is_err_and(NoAnswer::is_silence);
-    let silent = Vec::from_iter(answers.iter().filter(is_silent).map(|it| it.host.clone()));
-    for asked in answers {
-        if let Err(no_answer) = &mut asked.answer
-            && no_answer.advice == Some(OwnCommand::SetupAll.as_fix())
-        {
-            no_answer.advice = Some(OwnCommand::SetupAllExcept(&silent).as_fix());
         }
     }
 }

@@ -98,7 +98,7 @@ pub use domu::Domu;
 pub(crate) use drbd_column::DrbdHealth;
 pub(crate) use failed_disk::failed_disk_problem;
 pub(crate) use failover_risk::FailoverObstacle;
-pub(crate) use hosts::{AnswerStatus, leave_silent_hosts_out_of_setup, mark_mistyped_hosts};
+pub(crate) use hosts::{AnswerStatus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 pub(crate) use location::Location;
 pub use namesakes::Namesake;

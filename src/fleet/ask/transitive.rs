@@ -2,9 +2,7 @@
 //! that fails becomes a [`NoAnswer`], which tells whether the host may be dead.
 
 use super::{FleetRequest, WithoutKey};
-use crate::core::fleet::{
-    HostAnswer, NoAnswer, NoAnswerKind, leave_silent_hosts_out_of_setup, mark_mistyped_hosts,
-};
+use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
 use crate::core::stored::rename::HostRename;
 use crate::core::words::advice::Advice;
@@ -14,7 +12,7 @@ use crate::host::observe::renames;
 use crate::host::peers::Peers;
 use crate::msg;
 use crate::peer::other_addresses::OtherAddressProbes;
-use crate::peer::ssh::SshFailure;
+use crate::peer::ssh::{SshFailure, denied_key_advice};
 use crate::peer::{PeerError, PeerFault, printable};
 use crate::system::System;
 
@@ -78,8 +76,21 @@ pub(super) fn ask_through(
         }
     }
     mark_mistyped_hosts(here, &mut answers);
-    leave_silent_hosts_out_of_setup(&mut answers);
+    advise_on_denied_keys(system, &mut answers);
     answers
+}
+
+/// Only all answers together tell which hosts a `setup ALL` has to go without.
+fn advise_on_denied_keys(system: &dyn System, answers: &mut [HostAnswer]) {
+    let is_silent = |asked: &&HostAnswer| asked.answer.as_ref().is_err_and(NoAnswer::is_silence);
+    let silent = Vec::from_iter(answers.iter().filter(is_silent).map(|it| it.host.clone()));
+    for HostAnswer { host, answer } in answers {
+        if let Err(no_answer) = answer
+            && no_answer.kind == NoAnswerKind::KeyDenied
+        {
+            no_answer.advice = Some(denied_key_advice(system, host, &silent));
+        }
+    }
 }
 
 /// Returns an answer or an error for each of `hosts`. One that has failed earlier in this command
@@ -98,15 +109,6 @@ fn ask_unless_known(
         match known.find(|known| known.host.same_host(host)) {
             Some(known) => answers.push(known.clone()),
             None => to_ask.push(host.clone()),
-        }
-    }
-    // Which `setup` helps depends on the rights of the keys here.
-    for HostAnswer { host, answer } in &mut answers {
-        if let Err(no_answer) = answer
-            && no_answer.kind == NoAnswerKind::KeyDenied
-        {
-            let advice = SshFailure::NotAuthorised.advice(system, &here.host, host, "");
-            no_answer.advice = Some(advice);
         }
     }
     answers.extend(ask_together(system, peers, here, &to_ask, request));

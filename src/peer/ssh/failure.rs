@@ -173,10 +173,7 @@ impl SshFailure {
     ) -> Advice {
         let by_hand = login_by_hand(system, peer);
         match self {
-            SshFailure::NotAuthorised => match rights_of_peer(system, peer) {
-                Some(KeyRights::Fleet) => OwnCommand::SetupAll.as_fix(),
-                _ => OwnCommand::Setup(peer.as_str()).as_fix(),
-            },
+            SshFailure::NotAuthorised => denied_key_advice(system, peer, &[]),
             SshFailure::BadConfig => Advice::See(by_hand),
             SshFailure::UnknownHostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",
@@ -275,6 +272,18 @@ fn login_by_hand(system: &dyn System, peer: &HostName) -> String {
         format!("ssh -F {SSH_CONFIG} root@{peer}")
     } else {
         format!("ssh root@{peer}")
+    }
+}
+
+/// The `setup` that gives this host's key the rights that the peer's has here.
+pub(crate) fn denied_key_advice(
+    system: &dyn System,
+    peer: &HostName,
+    silent: &[HostName],
+) -> Advice {
+    match rights_of_peer(system, peer) {
+        Some(KeyRights::Fleet) => OwnCommand::SetupAllExcept(silent).as_fix(),
+        _ => OwnCommand::Setup(peer.as_str()).as_fix(),
     }
 }
 

@@ -11,7 +11,7 @@ mod failure;
 
 pub(super) use failure::has_reached_nobody;
 pub(crate) use failure::{
-    SshFailure, changed_host_key_advice, may_be_overload, no_such_host_advice,
+    SshFailure, changed_host_key_advice, denied_key_advice, may_be_overload, no_such_host_advice,
     without_host_and_port,
 };
 
