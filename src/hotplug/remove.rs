@@ -8,9 +8,8 @@ use crate::core::start::hotplug::may_restart;
 use crate::core::words::message::Message;
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
-use crate::host::observe::hostname;
 use crate::host::outlived_disks;
-use crate::host::store::declared::LAST_WRITERS;
+use crate::host::peers::roles;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
 use crate::hotplug::resource::LockedResource;
@@ -46,12 +45,8 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
             &resource.replica,
         );
         // After a plain `xl create` or an upgrade, nothing else may have recorded who has written.
-        if !resource.replica.peer_is_primary()
-            && let Ok(us) = hostname::host(system)
-        {
-            let _ = LAST_WRITERS.update(system, |all| {
-                all.entry(resource.name().clone()).or_insert(us);
-            });
+        if !resource.replica.peer_is_primary() {
+            roles::note_own_writes(system, vec![resource.name().clone()]);
         }
     }
     if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {

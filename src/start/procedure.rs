@@ -21,10 +21,9 @@ use crate::core::words::exit::Failure;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::ResourceName;
 use crate::host::context::Context;
-use crate::host::observe::hostname;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::peers::roles;
 use crate::host::start_facts::WantedStart;
-use crate::host::store::declared::LAST_WRITERS;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
 use crate::start::claim::{Claim, CreationTurn, NoQueue};
@@ -171,13 +170,7 @@ impl<'a> Starter<'a> {
         };
         let outcome = match claim {
             Ok(claim) => {
-                if let Ok(us) = hostname::host(context.system) {
-                    let _ = LAST_WRITERS.update(context.system, |all| {
-                        for name in wanted.own_resources() {
-                            all.insert(name.clone(), us.clone());
-                        }
-                    });
-                }
+                roles::note_own_writes(context.system, wanted.own_resources());
                 claim.finish(&mut boot_state, turn)
             }
             Err(outcome) => outcome,

@@ -86,6 +86,14 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
     });
 }
 
+/// For a guest that starts or ends here, which the timer may never see.
+pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
+    if let Ok(us) = hostname::host(system) {
+        let entries = names.into_iter().map(|name| (name, us.clone()));
+        let _ = LAST_WRITERS.update(system, |all| all.extend(entries));
+    }
+}
+
 fn note_writers(system: &dyn System, seen: &SeenRoles<'_>) {
     if let Ok(us) = hostname::host(system) {
         let _ = LAST_WRITERS.update(system, |all| last_primary::update_writers(all, &us, seen));
