@@ -35,7 +35,13 @@ pub(super) fn run(
     let (host_state, here) = (&status.host_state, &status.fleet.here);
     // Advice is worded for the host on which it is read.
     let reader = &here.host;
-    let domus = status.domus();
+    let shows_all_domus = named.is_empty();
+    let listed = status.domus();
+    let with_lost_peers = shows_all_domus
+        .then(|| lost_peers::ask(system, &status, &listed))
+        .flatten();
+    let located = |domu| lost_peers::locate(domu, with_lost_peers.as_ref());
+    let domus = Vec::from_iter(listed.into_iter().map(located));
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
     let shows_all_domus = named.is_empty();
     let faults = table_faults(system, host_state, (!shows_all_domus).then_some(&named));
@@ -46,9 +52,6 @@ pub(super) fn run(
     for domu in &known {
         report.add_problems(&domu.problems_in_order(), reader);
     }
-    let with_lost_peers = shows_all_domus
-        .then(|| lost_peers::ask(system, &status, &domus))
-        .flatten();
     let of_lost_peers = match &with_lost_peers {
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),
         None => Vec::new(),

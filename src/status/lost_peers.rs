@@ -2,7 +2,7 @@
 //! asked, so that a cut link is not taken for a dead host.
 
 use super::report::ProblemReport;
-use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, Fleet, Verdict};
+use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, Fleet, Location, Verdict};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
@@ -12,10 +12,12 @@ use crate::system::System;
 use std::collections::HashSet;
 use std::slice;
 
-/// This host, and the answers of the lost peers that may have other guests than the `listed` ones.
+/// This host, and the answers of the lost peers that may have other guests than the `listed` ones,
+/// or one of those that nothing here can locate.
 pub(super) fn ask(system: &dyn System, status: &LocalStatus, listed: &[Domu<'_>]) -> Option<Fleet> {
     let local = &status.fleet;
-    let disks = listed.iter().flat_map(|domu| domu.here().exclusive_disks());
+    let located = listed.iter().filter(|domu| !is_unlocated(domu));
+    let disks = located.flat_map(|domu| domu.here().exclusive_disks());
     let accounted_for: HashSet<_> = disks.map(DiskOnHost::name).collect();
     let hosts = local.lost_peers(|name| !accounted_for.contains(name));
     if hosts.is_empty() {
@@ -28,6 +30,17 @@ pub(super) fn ask(system: &dyn System, status: &LocalStatus, listed: &[Domu<'_>]
         own_inventory::add_failover_refusals(system, &status.host_state, &mut fleet.here);
     }
     Some(fleet)
+}
+
+fn is_unlocated(domu: &Domu<'_>) -> bool {
+    matches!(domu.location, Location::Unknown(_))
+}
+
+/// A listed domU, with what the lost peers have told if only they can locate it.
+pub(super) fn locate<'a>(domu: Domu<'a>, fleet: Option<&'a Fleet>) -> Domu<'a> {
+    let asked = fleet.filter(|_| is_unlocated(&domu));
+    let told = asked.map(|fleet| fleet.domu(&domu.name));
+    told.filter(|it| !is_unlocated(it)).unwrap_or(domu)
 }
 
 /// Adds their guests and the silent peers to the report. Returns the guests for the table.
