@@ -289,7 +289,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     };
     Inventory {
         listed_domus: None,
-        lost_replicas: vec![],
+        lost_replicas: Default::default(),
         last_primaries: Default::default(),
         accepts_commands: false,
         notifier: None,
@@ -345,6 +345,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         disk_users: vec![],
         bridges: Default::default(),
         consistent_but_newest: vec![],
+        with_outdated_data: vec![],
         capacity: Some(Default::default()),
         health: None,
     }

@@ -11,6 +11,7 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::context::Context;
+use crate::host::outdated_data;
 use crate::host::store::domu_notes;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -40,7 +41,10 @@ pub(super) fn record_abandoned_data(
 /// Removes the notes on all hosts, after the domU was started here on the old data.
 pub(super) fn accept_old_data_on_all_hosts(context: Context<'_>, in_fleet: &Domu<'_>) {
     let (us, domu) = (in_fleet.here().host, &in_fleet.name);
-    if let Err(why) = domu_notes::forget_all_abandoned_data(context.system, domu) {
+    let notes = domu_notes::forget_all_abandoned_data(context.system, domu);
+    let outdated =
+        outdated_data::forget(context.system, |name| in_fleet.here().disk(name).is_some());
+    if let Err(why) = notes.and(outdated) {
         context.warn(msg!("Warning: {}", why));
     }
     // The first host is this one.

@@ -18,7 +18,6 @@ use crate::failover::job::Job;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
-use crate::host::cut_links;
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
@@ -122,11 +121,8 @@ pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job)
             }
         }
     }
-    let mut outdated_disks = disks.clone();
-    outdated_disks.retain(|name| cut_links::was_outdated(system, &gate.host_state.drbd, name));
     LocalFacts {
         disks,
-        outdated_disks,
         consistent_but_newest_disks,
         accepts_old_data: job.accepts_old_data,
         permit: gate.permit.clone(),

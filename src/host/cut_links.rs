@@ -4,7 +4,7 @@
 use crate::core::drbd::Role;
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::outdating::{OutdateRequest, needs_outdating};
+use crate::core::drbd::outdating::{OutdateRequest, may_go_on_alone, needs_outdating};
 use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::Inventory;
 use crate::core::stored::status_file::Moment;
@@ -12,8 +12,8 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::act::services::{delete, exists, write};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::outdated_data;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::declared::LAST_REPLICATED;
 use crate::host::store::record::{Record, Rules};
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
@@ -26,20 +26,21 @@ fn bid_path(name: &ResourceName) -> String {
     format!("/var/lib/xen-migrate/bid-{name}")
 }
 
-/// The generation that was outdated here. DRBD 8 drops its own mark when it connects to a peer
-/// without a disk (`sanitize_state`).
-fn outdated_generation(name: &ResourceName) -> Record<DataGeneration> {
-    let path = format!("/var/lib/xen-migrate/outdated-{name}.json");
-    Record::at(path, Rules::CACHE)
-}
+/// When the timer has last seen each replica here UpToDate beside another. It is only shown.
+type LastReplicated = BTreeMap<ResourceName, Moment>;
 
-/// Whether the replica still has the data that was outdated, whatever DRBD calls it now.
-pub(crate) fn was_outdated(system: &dyn System, here: &DrbdState, name: &ResourceName) -> bool {
-    let Some(old) = outdated_generation(name).known(system) else {
-        return false;
-    };
-    let now = here.generations(system, std::slice::from_ref(name));
-    now.get(name).is_none_or(|it| it.current == old.current)
+const LAST_REPLICATED: Record<LastReplicated> =
+    Record::new("/run/xen-migrate/last-replicated.json", Rules::CACHE);
+
+/// For the time after a reboot. It lags by up to [`SAVING_INTERVAL_SECONDS`] while all is well.
+const SAVED_LAST_REPLICATED: Record<LastReplicated> =
+    Record::new("/var/lib/xen-migrate/last-replicated.json", Rules::CACHE);
+
+const SAVING_INTERVAL_SECONDS: u64 = 900;
+
+pub(crate) fn last_replicated(system: &dyn System) -> LastReplicated {
+    let since_boot = LAST_REPLICATED.known(system);
+    since_boot.unwrap_or_else(|| SAVED_LAST_REPLICATED.known_entries(system))
 }
 
 /// Held to make a bid and to answer a request, so that neither overlooks the other.
@@ -52,7 +53,8 @@ fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
     )?)
 }
 
-/// Answers the request of `asker`. It succeeds only when DRBD shows all its resources as outdated.
+/// Answers the request of `asker`. It succeeds only when DRBD shows all its resources as outdated,
+/// and the older ones are noted.
 pub(crate) fn answer(
     system: &dyn System,
     us: &HostName,
@@ -77,11 +79,8 @@ pub(crate) fn answer(
     };
     let before = read();
     let due = judge(&before)?;
+    let noted = outdated_data::note_own(system, us, &before, request);
     for file in &due {
-        let replica = before.kernel_replica(&file.resource);
-        if let Some(generation) = replica.and_then(|it| it.data_generation.as_ref()) {
-            outdated_generation(&file.resource).save_or_log(system, generation);
-        }
         drbd::outdate(system, before.major_version, file)?;
         system.log(&format!(
             "{}: outdated, {asker} goes on alone",
@@ -89,7 +88,7 @@ pub(crate) fn answer(
         ));
     }
     if due.is_empty() || judge(&read())?.is_empty() {
-        Ok(())
+        noted
     } else {
         Err(msg!("DRBD has not marked its data as outdated"))
     }
@@ -147,9 +146,7 @@ pub(crate) fn outdate_older_replicas(
         let name = &theirs.resource;
         // While the writes wait here, the other hosts may be the ones to go on.
         let may_go_on = here.resource_without_options(name).is_some_and(|it| {
-            it.replica.may_be_newest()
-                && it.replica.suspended.is_empty()
-                && !it.configured.lacks_quorum(&it.replica)
+            may_go_on_alone(&it.replica, &it.configured) && it.replica.suspended.is_empty()
         });
         let looks_current = theirs.role == Role::Secondary && needs_outdating(theirs);
         if may_go_on && looks_current && here.is_cut_off_from(name, &there.host) {
@@ -184,26 +181,24 @@ fn ask(
 /// For the timer: notes which resources are replicated now, and ends the bids for connected ones.
 pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     let now = Moment::from(system.now());
-    let _ = LAST_REPLICATED.update(system, |all| {
-        all.retain(|name, _| {
-            !here.read_errors.is_empty() || here.configured_resource(name).is_some()
-        });
-        for replica in here.replicas.iter().filter(|it| it.is_up_to_date()) {
-            let mut links = replica.peers.iter().map(|peer| DrbdLink::of(peer, None));
-            if links.any(|link| link.is_up_to_date()) {
-                all.insert(replica.resource.clone(), now);
-            }
+    let mut all = last_replicated(system);
+    all.retain(|name, _| !here.read_errors.is_empty() || here.configured_resource(name).is_some());
+    for replica in &here.replicas {
+        let mut links = replica.peers.iter().map(|peer| DrbdLink::of(peer, None));
+        if replica.is_up_to_date() && links.any(|link| link.is_up_to_date()) {
+            all.insert(replica.resource.clone(), now);
         }
-    });
-    for replica in here.replicas.iter().filter(|it| it.is_connected()) {
         let bid = bid_path(&replica.resource);
-        if exists(system, &bid) {
+        if replica.is_connected() && exists(system, &bid) {
             let _ = delete(system, &bid);
         }
-        let outdated = outdated_generation(&replica.resource);
-        let is_compared = replica.is_up_to_date() && replica.uncompared_peer_volume().is_none();
-        if is_compared && outdated.known(system).is_some() {
-            let _ = outdated.remove(system);
-        }
     }
+    let _ = LAST_REPLICATED.save(system, &all);
+    let _ = SAVED_LAST_REPLICATED.update(system, |saved| {
+        for (name, at) in all.iter_mut().filter(|(_, at)| **at == now) {
+            let is_recent = |it: &&Moment| it.0.abs_diff(now.0) < SAVING_INTERVAL_SECONDS;
+            *at = *saved.get(name).filter(is_recent).unwrap_or(&now);
+        }
+        *saved = all;
+    });
 }

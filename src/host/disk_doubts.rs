@@ -20,10 +20,10 @@ use crate::host::forks::may_fork_unnoticed;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
-use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_WRITERS};
 use crate::host::store::{dead_hosts, domu_notes, growing_disks, remembered_fleet};
+use crate::host::{old_copies, outdated_data};
 use crate::msg;
 use crate::system::System;
 
@@ -127,7 +127,9 @@ pub(crate) fn old_data_doubt_of(
     if is_noted_here && old.is_none() && have_caught_up && has_all_notes {
         domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
     }
-    old.cloned().map(DiskDoubt::OldData).or_else(|| {
+    let doubt = old.cloned().map(DiskDoubt::OldData);
+    let doubt = doubt.or_else(|| outdated_data::doubt(system, metadata, replica, file, others));
+    doubt.or_else(|| {
         let sign = domu_notes::record(domu).lost_change(system)?;
         let why = msg!("{} tells that a note could not be saved", sign);
         Some(DiskDoubt::UnreadGeneration { why })

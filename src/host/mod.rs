@@ -16,6 +16,7 @@ pub(crate) mod forks;
 pub(crate) mod local_disks;
 pub(crate) mod observe;
 pub(crate) mod old_copies;
+pub(crate) mod outdated_data;
 pub(crate) mod outlived_disks;
 pub(crate) mod peers;
 pub(crate) mod placement;

@@ -90,7 +90,12 @@ fn promote_under_fencing(
     set_fencing(system, &resource.drbd, resource.name(), proof)?;
     // Unlike `LockedResource::promote`, this promotion is not retried. If another host has won the
     // race, it may allow two Primaries again, and a second attempt would then succeed.
-    promote(system, &resource.drbd, resource.name(), proof)?;
+    promote(
+        system,
+        &resource.drbd,
+        resource.name(),
+        proof.allows_force(),
+    )?;
     resource.refresh()?;
     check_promoted(system, &resource.drbd, &resource.replica, proof, dead_peers)
 }

@@ -14,6 +14,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
+use crate::host::outdated_data;
 use crate::host::placement;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{config_copies, domu_notes};
@@ -127,7 +128,8 @@ fn act(
             placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
         LifecycleRequest::AcceptOldData => {
-            domu_notes::forget_all_abandoned_data(system, &here.domu)
+            domu_notes::forget_all_abandoned_data(system, &here.domu)?;
+            outdated_data::forget(system, |name| here.any_replica(name).is_some())
         }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         // The steps of a cold move: the source shuts the domU down, the target starts it, and the

@@ -29,6 +29,7 @@ use crate::host::cut_links;
 use crate::host::forks;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
+use crate::host::outdated_data;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
@@ -115,24 +116,28 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     let host_state = inspect_host(context)?;
     peers::roles::note(system, &host_state);
     forks::note_of_running_domus(system, &host_state);
+    if *cause == SyncCause::Timer {
+        cut_links::note_connections(system, &host_state.drbd);
+        outdated_data::note_of_absent_hosts(system, &host_state.drbd);
+    }
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
     }
+    end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
     let sent = send_own_list(system, &host_state, &[], cause);
     // What follows may wait for silent hosts, which must hold up no command.
     drop(lock);
     if *cause == SyncCause::Timer {
-        cut_links::note_connections(system, &host_state.drbd);
-        sync_with_lost_peers(context, &host_state)?;
+        sync_with_lost_peers(system, &host_state)?;
     }
     sent
 }
 
 /// Makes up for a broken link of DRBD: a host that answers all the same has the replicas outdated
 /// that miss writes, and gets the list.
-fn sync_with_lost_peers(context: Context<'_>, before: &HostState) -> Result<(), Message> {
-    let system = context.system;
+fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), Message> {
+    let list = domu_lists::read_own(system).list;
     let mut answers = memory::ask_past_absent_peers(system, before);
     // A host that has left this one with an old copy would refuse the list.
     answers.retain(|there| there.news_for(&before.host).is_empty());
@@ -144,13 +149,12 @@ fn sync_with_lost_peers(context: Context<'_>, before: &HostState) -> Result<(), 
         cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
     }
     let _lock = domu_lists::lock_own(system)?;
+    // A command has seen more meanwhile. Its list goes there with the next run.
+    if domu_lists::read_own(system).list != list {
+        return Ok(());
+    }
     let answered = Vec::from_iter(answers.into_iter().map(|there| there.host));
-    send_own_list(
-        system,
-        &inspect_host(context)?,
-        &answered,
-        &SyncCause::Timer,
-    )
+    send_own_list(system, before, &answered, &SyncCause::Timer)
 }
 
 /// Builds the list and sends it. On the way it looks after the copies of configs here. The
@@ -262,9 +266,10 @@ fn deliver(
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
-        transfer
-            .removed_domus
-            .retain(|domu| !is_half_moved(host_state, &moves, host, &own.list.domus[domu]));
+        transfer.removed_domus.retain(|domu| {
+            let listed = &own.list.domus[domu];
+            !is_half_moved(host_state, &moves, host, listed) && !has_one_copy(host_state, listed)
+        });
         transfer.fleet = fleet.clone();
         // The digest includes this host's name. A standby keeps the list under that name, so the
         // list must be sent again when it changes.
@@ -399,6 +404,15 @@ fn is_half_moved(
         && resources.clone().any(is_there)
         && resources.clone().any(|name| !is_there(name))
         && resources.all(|name| is_there(name) || has_left(name))
+}
+
+/// Until a new replica is filled, the one that it replaces may become the last, and need the config.
+fn has_one_copy(host_state: &HostState, listed: &ListedDomu) -> bool {
+    let is_replicated = |name: &ResourceName| {
+        let replica = host_state.drbd.kernel_replica(name);
+        replica.is_some_and(|it| it.peers_in_sync().next().is_some())
+    };
+    !listed.is_removed && !listed.resources.iter().all(is_replicated)
 }
 
 /// Whether drbd.conf gives the host a disk of each resource of the domU. With `floating` peers, any

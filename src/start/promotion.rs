@@ -3,7 +3,7 @@
 //! promotions, [`begin_generation_if_primary`] follows.
 //!
 //! `proof` is the gate's reason to believe that no other host uses the resource. It decides which
-//! fencing is set, and whether the promotion may be forced. Only two proofs allow force:
+//! fencing is set, and whether the promotion may be forced. Two proofs always allow force:
 //!
 //! * `DeadPeers`: this start is a failover, in which the absent peers are confirmed to be dead.
 //! * `DeclaredDeadEarlier`: an earlier failover has declared them dead, and DRBD's metadata shows
@@ -109,15 +109,19 @@ pub(crate) fn promote(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
-    proof: Proof,
+    may_force: bool,
 ) -> Result<(), Message> {
+    let is_beside_lost_disk =
+        may_force && drbd.kernel_replica(name).is_some_and(Replica::is_connected);
     let survivors = match drbd.configured_resource(name) {
-        Some(configured) if other_survivors::has_other_survivors(drbd, name) => {
+        Some(configured)
+            if is_beside_lost_disk || other_survivors::has_other_survivors(drbd, name) =>
+        {
             Some(OtherSurvivors::prepare(system, drbd, configured))
         }
         _ => None,
     };
-    let method = make_primary(system, drbd, name, proof)?;
+    let method = make_primary(system, drbd, name, may_force)?;
     if let Some(survivors) = survivors {
         survivors.finish(method);
     }
@@ -130,7 +134,7 @@ fn make_primary(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
-    proof: Proof,
+    may_force: bool,
 ) -> Result<PromotionMethod, Message> {
     // What the handler has heard at an earlier promotion is older than the proof.
     let _ = heard_peers::take(system, name);
@@ -139,7 +143,7 @@ fn make_primary(
         // quorum, or fencing. Any other stands. It may come from a connected peer, which may see a
         // Primary that this host does not see.
         (Err(refusal), Some(version))
-            if proof.allows_force() && refusal.kind == DrbdFailureKind::DataMayBeOld =>
+            if may_force && refusal.kind == DrbdFailureKind::DataMayBeOld =>
         {
             check_no_sign_of_life(system, drbd, name)?;
             drbd::promote_by_force(system, version, name)?;

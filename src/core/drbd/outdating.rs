@@ -12,8 +12,10 @@
 use super::generation::DataGeneration;
 use super::links::links;
 use super::{Disk, Replica, ResourceConfig, Role};
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
+use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,27 +36,62 @@ pub(crate) enum Age {
     Newer,
 }
 
-/// `None` if the replica may be in use, or cannot show its age: it is connected to the asker, its
-/// disk is not attached, or both have gone on alone. It needs its `data_generation`.
+/// Whether a start or a guest may go on with this replica, once those of the absent hosts are outdated.
+pub(crate) fn may_go_on_alone(replica: &Replica, configured: &ResourceConfig) -> bool {
+    replica.may_be_newest() && !configured.lacks_quorum(replica)
+}
+
+/// Whether the replica is not in use, has its disks, and is not connected to the asker.
+pub(crate) fn can_show_age(
+    replica: &Replica,
+    configured: &ResourceConfig,
+    asker: &HostName,
+) -> bool {
+    let mut links = links(replica, Some(configured)).into_iter();
+    let is_attached =
+        |disk: &Disk| disk.may_be_newest() || matches!(disk, Disk::Outdated | Disk::Inconsistent);
+    links.any(|it| it.leads_only_to(asker) && !it.is_connected() && !it.is_diskless)
+        && replica.role == Role::Secondary
+        && !replica.peer_is_primary()
+        && configured.is_all_in_kernel(replica)
+        && replica.volumes.iter().all(|it| is_attached(&it.disk))
+}
+
+/// A host that has lost its disk cannot show its age, so only the operator can tell.
+pub(crate) fn objection_to_lost_disk(
+    domu: &DomuName,
+    name: &ResourceName,
+    host: &HostName,
+) -> Note {
+    let what = msg!(
+        "disk {} on {} is {}, its data may be newer",
+        name,
+        host,
+        Disk::Diskless
+    );
+    let failover = OwnCommand::failover(domu).as_fix_if(msg!("its data is not newer"));
+    let repair = Advice::Do(msg!("Restore the network link between the hosts."));
+    Note::new(what, [failover, repair])
+}
+
+/// `None` unless it [`can_show_age`], or if both have gone on alone. It needs its `data_generation`.
 pub(crate) fn age(
     replica: &Replica,
     configured: &ResourceConfig,
     asker: &HostName,
     of_asker: &DataGeneration,
 ) -> Option<Age> {
-    let links = links(replica, Some(configured));
-    let link = links.iter().find(|link| link.leads_only_to(asker))?;
-    let is_idle = replica.role == Role::Secondary
-        && !replica.peer_is_primary()
-        && configured.is_all_in_kernel(replica);
-    let mut disks = replica.volumes.iter().map(|volume| &volume.disk);
-    let is_attached =
-        |disk: &Disk| disk.may_be_newest() || matches!(disk, Disk::Outdated | Disk::Inconsistent);
-    if !is_idle || link.is_connected() || link.is_diskless || !disks.clone().all(is_attached) {
+    if !can_show_age(replica, configured, asker) {
         return None;
     }
+    let links = links(replica, Some(configured));
+    let link = links.iter().find(|link| link.leads_only_to(asker))?;
     // Its UUIDs may be those of a resync or of new metadata, and it has no data to lose.
-    if disks.all(|disk| *disk == Disk::Inconsistent) {
+    if replica
+        .volumes
+        .iter()
+        .all(|it| it.disk == Disk::Inconsistent)
+    {
         return Some(Age::Older);
     }
     let own = replica.data_generation.as_ref()?;

@@ -210,6 +210,12 @@ impl Replica {
         volumes.any(|v| v.disk.is_unusable() && !self.is_up_to_date_on_peer(v.number))
     }
 
+    /// Whether all disks here have failed or were detached, and no connected host has a good one.
+    pub(crate) fn has_lost_its_data(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        !self.has_late_disk && volumes.all(|v| v.disk.is_lost()) && self.reaches_no_usable_disk()
+    }
+
     pub(crate) fn is_up_to_date_on_peer(&self, volume: u32) -> bool {
         let connected = self
             .peers

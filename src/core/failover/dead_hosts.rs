@@ -17,8 +17,8 @@
 use super::disks::is_failover_by_name;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
-use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::replication::connect;
@@ -120,7 +120,7 @@ impl<'a> DeadHosts<'a> {
                 let has_left = fleet
                     .inventory_of(there.host)
                     .is_some_and(|it| it.has_left_disk_to(&fleet.here.host, disk.name()));
-                if !has_left && !self.may_go_without_blank_host(disk.name(), there.host) {
+                if !has_left && !self.may_go_without_empty_host(disk.name(), there.host) {
                     return Err(cut_off_refusal(fleet, disk, there));
                 }
             }
@@ -128,10 +128,10 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Whether the host has lost its replica, and either the disk here has gone on without that, or
-    /// the operator has named the domU. Nobody has called that host dead, so its last writes count.
+    /// Whether the host is blank and the disk here has gone on without it, or it has lost its data in
+    /// any way and the operator has named the domU. Nobody has called it dead, so its last writes count.
     /// If they may be on a volume that it has kept, DRBD has to compare that first.
-    fn may_go_without_blank_host(&self, name: &ResourceName, host: &HostName) -> bool {
+    fn may_go_without_empty_host(&self, name: &ResourceName, host: &HostName) -> bool {
         let (there, here) = (self.facts.fleet.inventory_of(host), self.facts.domu.here());
         let mut ahead_of = here
             .snapshot
@@ -144,6 +144,10 @@ impl<'a> DeadHosts<'a> {
             .permit
             .as_ref()
             .is_ok_and(is_failover_by_name);
+        let replica = there.and_then(|it| it.replica(name));
+        if is_named && replica.is_some_and(Replica::has_lost_its_data) {
+            return true;
+        }
         let lost = there.map(|it| &it.lost_replicas);
         lost.is_some_and(|it| {
             it.contains(name) && (is_ahead || (is_named && !it.may_have_volumes()))

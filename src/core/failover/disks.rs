@@ -14,7 +14,7 @@ use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::start::{Decision, Permit, StartCause};
+use crate::core::start::{Decision, DiskDoubt, Permit, StartCause};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::ResourceName;
@@ -29,8 +29,6 @@ pub struct LocalFacts {
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
     pub consistent_but_newest_disks: Vec<ResourceName>,
-    /// The disks that another host has had outdated. DRBD may have dropped that mark.
-    pub outdated_disks: Vec<ResourceName>,
     /// The operator of `failover ALL` has accepted data that may be old.
     pub accepts_old_data: bool,
 }
@@ -62,9 +60,12 @@ pub(super) fn is_failover_by_name(permit: &Permit) -> bool {
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
+    let mut doubts = local.permit.iter().flat_map(Permit::doubts);
+    let is_outdated =
+        doubts.any(|it| matches!(it, DiskDoubt::Outdated(old) if old.resource == *disk.name()));
     // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
     // long another host goes on without it.
-    is_up_to_date && !disk.is_suspect_as_standalone() && !local.outdated_disks.contains(disk.name())
+    is_up_to_date && !disk.is_suspect_as_standalone() && !is_outdated
 }
 
 /// Whether the data here may be the newest: each volume is UpToDate or Consistent.

@@ -34,6 +34,7 @@ pub use local_domains::LocalDomains;
 pub(crate) use local_domains::{advice_if_dead, check_local_domains};
 pub(crate) use refusal::FailoverRefusal;
 
+use crate::core::drbd::Replica;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
@@ -148,9 +149,10 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     if !dead_peer_resources.is_empty() {
         let mut blank = facts.fleet.inventories();
         blank.retain(|it| {
-            dead_peer_resources
-                .iter()
-                .any(|name| it.lost_replicas.contains(name))
+            dead_peer_resources.iter().any(|name| {
+                it.lost_replicas.contains(name)
+                    || it.replica(name).is_some_and(Replica::has_lost_its_data)
+            })
         });
         for host in dead_hosts.iter().chain(blank.iter().map(|it| &it.host)) {
             warnings.push(msg!(
@@ -194,7 +196,7 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
             && !on.can_start()
             && (has_failed_disk || here.has_state(MigrationState::Visiting))
     };
-    if facts.domu.on(home).is_some_and(cannot_start_it) {
+    if facts.domu.on(home).is_some_and(cannot_start_it) || facts.domu.is_sounder_than_home(here) {
         return Ok(());
     }
     // A migration is in flight between this host and one that has not answered. Only this host can

@@ -15,7 +15,6 @@ use FailoverRefusal as Refusal;
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
         consistent_but_newest_disks: vec![],
-        outdated_disks: vec![],
         accepts_old_data: false,
         disks: vec!["r0".parse().unwrap()],
         permit: may_start(&StartFacts {

@@ -292,6 +292,8 @@ pub enum PrimaryFix {
 pub enum LinkEffect {
     /// The domU runs here. It has had one copy since that time, if that is known.
     NotReplicated(Connection, Option<Moment>),
+    /// Besides that effect, the other host answers that its replica is Outdated.
+    WithOutdatedPeer(Box<LinkEffect>),
     /// The domU runs here, and a third host gets its writes. The string is its name for messages.
     StillReplicatedTo(String),
     /// The domU is not running here, although this is its home and no migration took it away.
@@ -688,6 +690,9 @@ impl LinkEffect {
             }
             LinkEffect::NotReplicated(state, None) => {
                 msg!("not replicated, DRBD is {} to {}", state, peer)
+            }
+            LinkEffect::WithOutdatedPeer(effect) => {
+                msg!("{}, whose replica is Outdated", effect.describe(peer))
             }
             LinkEffect::StillReplicatedTo(other) => {
                 msg!(

@@ -98,7 +98,7 @@ impl DomuProblem {
                 resource,
                 outdated,
                 attach,
-            } => choose_older_disk(resource, outdated, attach.clone()),
+            } => choose_older_disk(domu, resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::StartedElsewhere => {
                 vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
@@ -403,15 +403,23 @@ pub(super) fn attach_and_compare(on_host: &DomuOnHost<'_>, name: &ResourceName) 
 
 /// The advice for a stopped domU that has only older data left. `attach` tries the failed disk
 /// again. Otherwise the operator picks one of the `outdated` hosts, whose data a forced promotion
-/// makes UpToDate.
+/// makes UpToDate. Beside a failed disk, a failover does that.
 fn choose_older_disk(
+    domu: &DomuName,
     name: &ResourceName,
     outdated: &[HostName],
     attach: Option<Advice>,
 ) -> Vec<Advice> {
-    let mut advice = Vec::from_iter(attach);
-    for host in outdated {
-        advice.push(Advice::accept_data_of(name, host));
-    }
-    advice
+    let accept = |host: &HostName| {
+        if attach.is_none() {
+            return Advice::accept_data_of(name, host);
+        }
+        let is_best = msg!("{} has the best data that is left", host);
+        OwnCommand::failover(domu).as_fix_if(is_best).on(host)
+    };
+    attach
+        .iter()
+        .cloned()
+        .chain(outdated.iter().map(accept))
+        .collect()
 }

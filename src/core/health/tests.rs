@@ -86,6 +86,7 @@ fn survey(end: DomuSnapshot) -> Inventory {
         disk_users: vec![],
         bridges: Default::default(),
         consistent_but_newest: vec![],
+        with_outdated_data: vec![],
         capacity: None,
         health: Some(Box::new(health_of(end))),
     }

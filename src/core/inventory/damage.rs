@@ -28,6 +28,7 @@ pub(crate) enum OwnFile {
     Maintenance,
     /// What this host keeps about the domU, such as its stop mark and its takeover.
     DomuNotes(DomuName),
+    OutdatedData,
     OwnList,
     ReceivedList(HostName),
     /// The original bitmap UUIDs for absent hosts, saved when a resync has replaced them.
@@ -81,6 +82,7 @@ impl OwnFile {
             OwnFile::LastPrimaries => {
                 move_away.when(msg!("no missing host was using a disk of this one"))
             }
+            OwnFile::OutdatedData => move_away.when(msg!("no disk has failed lately")),
             OwnFile::CancelledDiskJobs => move_away.when(msg!("no host has missed a disk cancel")),
             OwnFile::Maintenance => OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")),
             OwnFile::ClusterMaintenance => {
@@ -108,6 +110,7 @@ impl OwnFile {
             OwnFile::History => msg!("the history is incomplete"),
             OwnFile::Maintenance => msg!("this host stays in maintenance"),
             OwnFile::DomuNotes(domu) => msg!("it is not known whether {} should be off", domu),
+            OwnFile::OutdatedData => msg!("no domU starts here"),
             OwnFile::OwnList => msg!("it is not known what the standbys have"),
             OwnFile::ReceivedList(host) => {
                 msg!("a failover guesses until {} sends its list again", host)

@@ -32,6 +32,7 @@ impl Inventory {
             unfinished_disks,
             cancelled_disk_jobs,
             consistent_but_newest,
+            with_outdated_data,
             guests_while_disconnected,
             failover_refusals,
             unmanaged_domains,
@@ -89,6 +90,7 @@ impl Inventory {
         add_missing(&mut self.receiving, receiving);
         add_missing(&mut self.problems, problems);
         add_missing(&mut self.consistent_but_newest, consistent_but_newest);
+        add_missing(&mut self.with_outdated_data, with_outdated_data);
         add_missing(&mut self.unmanaged_domains, unmanaged_domains);
         add_missing(&mut self.disk_users, disk_users);
         add_missing(&mut self.unfinished_disks, unfinished_disks);

@@ -12,6 +12,7 @@
 pub mod capacity;
 pub mod damage;
 mod disk_jobs;
+mod last_copy;
 mod links;
 mod merge;
 mod moved_disks;
@@ -170,6 +171,9 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
     pub consistent_but_newest: Vec<ResourceName>,
+    /// The resources from whose data another replica has gone on, which DRBD does not show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with_outdated_data: Vec<ResourceName>,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it
     /// here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

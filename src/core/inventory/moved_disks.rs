@@ -5,19 +5,18 @@ use super::{ConfigSummary, HostProblem, Inventory, ProblemKind, UnfinishedDisk, 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
-use std::time::Duration;
 
 impl Inventory {
     pub(crate) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
         self.configured.iter().find(|it| it.resource == *name)
     }
 
-    fn has_domain_of(&self, domu: &DomuName) -> bool {
+    pub(super) fn has_domain_of(&self, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
         domains.any(|domain| domu_of(&domain.name).as_ref() == Some(domu))
     }
@@ -172,58 +171,6 @@ impl Inventory {
             }
         }
         problems
-    }
-
-    /// Names the volumes that a move has left here, if none of the `hosts` reaches a whole replica.
-    pub(crate) fn last_copy_notes(&self, hosts: &[&Inventory]) -> Vec<Note> {
-        let mut notes = Vec::new();
-        for job in &self.unfinished_disks {
-            let name = &job.resource;
-            let mut replicas = hosts.iter().filter_map(|it| it.replica(name));
-            if replicas.all(Replica::reaches_no_usable_disk) {
-                let volumes = job.old_volumes.iter().enumerate();
-                notes.extend(volumes.filter_map(|it| self.last_copy_note(job, it, hosts)));
-            }
-        }
-        notes
-    }
-
-    fn last_copy_note(
-        &self,
-        job: &UnfinishedDisk,
-        (number, path): (usize, &String),
-        hosts: &[&Inventory],
-    ) -> Option<Note> {
-        let mut records = self
-            .former_replicas
-            .iter()
-            .filter(|it| it.resource == job.resource);
-        let since = records.find_map(|it| it.left_at)?;
-        let minutes = self.now.0.saturating_sub(since.0).div_ceil(60);
-        let what = msg!(
-            "the last whole copy of DRBD {} is {}, from before its move ({}, {} ago)",
-            job.resource,
-            path,
-            since,
-            humantime::format_duration(Duration::from_secs(minutes * 60)).to_string()
-        );
-        let disk: ResourceName = format!("{}-old{number}", job.resource).parse().ok()?;
-        let mut partners = hosts.to_vec();
-        partners.retain(|it| job.sites.iter().any(|site| site.host.same_host(&it.host)));
-        // The host whose disk has failed is the last choice.
-        let partner = partners.iter().max_by_key(|it| {
-            it.replica(&job.resource)
-                .is_none_or(Replica::has_lost_resync_source)
-        })?;
-        let add = OwnCommand::AddDiskFromImage(&disk, path, [&self.host, &partner.host]);
-        let add = add.as_fix_if(msg!("the newer data cannot be rescued"));
-        let start = msg!(
-            "Then put drbd:{} into the domU's config in the place of that disk, and start it.",
-            disk
-        );
-        let is_added = self.resource_config(&disk).is_some();
-        let advice = [add.on(&self.host), Advice::Do(start)];
-        Some(Note::new(what, advice.into_iter().skip(is_added.into())))
     }
 
     /// The domUs of this host of which no other host has all disks.

@@ -173,6 +173,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         ahead_of_absent_hosts: vec![],
         wire_abilities: None,
         notes: Some(Default::default()),
+        outdated_data: Vec::new(),
         start_refusal: None,
         was_shut_down: false,
         listed_homes: vec![],

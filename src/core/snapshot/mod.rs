@@ -216,6 +216,10 @@ pub struct DomuSnapshot {
     /// Data that `notes` records as abandoned, and that a disk here holds again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<AbandonedData>,
+    /// The generations of its disks from which a replica has gone on without its peer. Releases
+    /// before 0.8.0 do not tell.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outdated_data: Vec<AbandonedData>,
     /// For a domU that may be down: why `start` would be refused or fail here. Releases before
     /// 0.8.0 do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]

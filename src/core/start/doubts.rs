@@ -24,9 +24,11 @@ pub enum DiskDoubt {
     Mapping { path: String, fault: MappingFault },
     /// The disk once more holds the old data that a failover has abandoned.
     OldData(AbandonedData),
+    /// Another replica has gone on from the data of this disk, which DRBD does not show.
+    Outdated(AbandonedData),
     /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
     OldCopy(FormerReplica),
-    /// The record that would tell of such a move is unreadable, as this note says.
+    /// What would tell of such a move, or of outdated data, is unreadable, as this note says.
     MaybeOldCopy(Note),
     /// Only this host, which gives no answer, could rule out what the sentence says.
     Unanswered(HostName, Message),
@@ -53,7 +55,7 @@ impl DiskDoubt {
     }
 
     pub(crate) fn is_old_data(&self) -> bool {
-        matches!(self, DiskDoubt::OldData(_))
+        matches!(self, DiskDoubt::OldData(_) | DiskDoubt::Outdated(_))
     }
 
     pub(crate) fn describe(&self) -> Message {
@@ -63,7 +65,7 @@ impl DiskDoubt {
                 "cannot tell whether its data is from before a failover: {}",
                 why
             ),
-            DiskDoubt::OldData(old) => old.describe(),
+            DiskDoubt::OldData(old) | DiskDoubt::Outdated(old) => old.describe(),
             DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::MaybeOldCopy(why) => msg!(
                 "cannot tell whether its disk here is an old copy: {}",
@@ -185,6 +187,8 @@ impl DiskDoubt {
             }
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
+            // A failover judges it like a disk that DRBD calls old.
+            DiskDoubt::Outdated(_) => cause.is_failover() || is_cold_arrival,
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
@@ -246,7 +250,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
             return Some(Note::new(doubt.describe(), why.advice.clone()));
         }
         DiskDoubt::OldCopy(record) => return Some(record.note()),
-        DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),
+        DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
+            failover.as_fix_if(msg!("the newer data cannot be rescued"))
+        }
     };
     Some(Note::new(doubt.describe(), [advice]))
 }

@@ -49,7 +49,7 @@ pub struct DataFork {
     pub current: BitmapUuids,
 }
 
-/// The data generation that a host had of a disk when it was declared dead.
+/// The data generation that a host had of a disk when it was declared dead, or was left behind.
 ///
 /// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer
 /// generation, and calls the old data UpToDate on both hosts. This note makes that recognisable.
@@ -64,7 +64,7 @@ impl AbandonedData {
     /// The warning for a disk that has this data again.
     pub(crate) fn describe(&self) -> Message {
         msg!(
-            "DRBD {} has the old data of {}, without what was written since that host was called dead",
+            "DRBD {} has the old data of {}, without what was written while that host was away",
             self.resource,
             self.host
         )

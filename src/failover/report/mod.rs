@@ -321,6 +321,10 @@ pub(super) fn print_risks(
         context.console.print_message(To::Err, &text);
     }
     warn_of_old_data(context, job, fleet, maybe_old);
+    // A replica that nobody could outdate stays UpToDate, however long it has missed writes.
+    let mut seem_current = Vec::from_iter(shares.values().flatten().cloned());
+    seem_current.retain(|domu| !maybe_old.contains(domu));
+    print_ages(context, fleet, &seem_current, NOTABLE_AGE_SECONDS);
 }
 
 /// Names the domUs that are about to start on data that may be old, if there are any.
@@ -333,19 +337,28 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, d
         join(&job.dead, ", "),
         join(domus, ", ")
     ));
+    print_ages(context, fleet, domus, 0);
+    context.err(dead_host_went_on_warning());
+}
+
+/// A younger age tells only of the death itself.
+const NOTABLE_AGE_SECONDS: u64 = 600;
+
+fn print_ages(context: Context<'_>, fleet: &Fleet, domus: &[DomuName], least_seconds: u64) {
     let mut by_age = BTreeMap::<_, Vec<DomuName>>::new();
     for domu in fleet.domus_named(domus) {
         // The data is as old as the oldest disk of the best host.
         let oldest_disk =
             |on: &DomuOnHost<'_>| on.disks.iter().filter_map(|it| it.last_replicated).min();
-        if let Some(since) = domu.hosts.iter().filter_map(oldest_disk).max() {
+        if let Some(since) = domu.hosts.iter().filter_map(oldest_disk).max()
+            && fleet.here.now.0.saturating_sub(since.0) >= least_seconds
+        {
             by_age.entry(since).or_default().push(domu.name.clone());
         }
     }
     for (since, domus) in by_age {
         context.err(msg!("Last replicated at {}: {}", since, join(domus, ", ")));
     }
-    context.err(dead_host_went_on_warning());
 }
 
 /// Warns of further hosts that are absent but not declared dead here, so that starts will wait for

@@ -81,15 +81,19 @@ pub(super) fn old_data_of_domu(
     metadata: &ReadAhead,
     snapshot: &DomuSnapshot,
 ) -> Vec<AbandonedData> {
-    let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
     for resource in snapshot.all_replicas() {
+        let mut noted = snapshot.abandoned_data().to_vec();
+        // The target of a resync keeps its generation until that ends.
+        if resource.replica.may_be_newest() {
+            noted.extend_from_slice(&snapshot.outdated_data);
+        }
         if let Ok(Some(old)) = find_abandoned_data(
             system,
             metadata,
             &resource.replica,
             &resource.configured,
-            noted,
+            &noted,
         ) {
             found.push(old.clone());
         }

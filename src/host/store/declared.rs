@@ -5,11 +5,9 @@ use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::status_file::Moment;
 use crate::core::stored::watched_peers::WatchedPeer;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
-use std::collections::BTreeMap;
 
 /// The hosts from which `disk move` has taken a replica. drbd.conf no longer names them, but they
 /// still have its volumes. An entry about this host keeps it from starting a guest on its old copy.
@@ -43,15 +41,6 @@ pub(crate) const LAST_WRITERS: Record<LastWriters> = Record::new(
         if_full: IfFull::SpareFileOnly,
         audit: None,
         damage: Damage::CountsAsAbsent,
-    },
-);
-
-/// When the timer has last seen each replica here UpToDate beside another. It is only shown.
-pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Record::new(
-    "/var/lib/xen-migrate/last-replicated.json",
-    Rules {
-        if_full: IfFull::SpareFileOnly,
-        ..Rules::CACHE
     },
 );
 

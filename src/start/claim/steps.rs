@@ -93,7 +93,8 @@ impl Claim<'_> {
             }
             actions::demote(system, name)?;
         }
-        promote(system, drbd, name, proof)
+        let may_force = proof.allows_force_on(drbd.kernel_replica(name), self.permit.cause());
+        promote(system, drbd, name, may_force)
     }
 
     /// Reads DRBD again after the promotion, and checks that what the permit rests on still holds.

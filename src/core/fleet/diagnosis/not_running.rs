@@ -59,10 +59,7 @@ impl<'a> Domu<'a> {
                 (!is_lost).then_some(Problem::NotRunningHere)
             }
             Location::NotFound if is_home => Some(Problem::NotFound),
-            Location::Stopped if self.is_host_to_start_on(on) => Some(
-                self.only_outdated_disks_problem()
-                    .unwrap_or(Problem::Stopped),
-            ),
+            Location::Stopped if self.is_host_to_start_on(on) => Some(Problem::Stopped),
             // Another host reports it, or it is not known that the domU is missing.
             _ => None,
         }
@@ -180,7 +177,9 @@ impl<'a> Domu<'a> {
             if !matches!(each.problem, Problem::Stopped | Problem::StoppedAway(_)) {
                 continue;
             }
-            if let Some(old) = self.old_data() {
+            if let Some(older) = self.only_outdated_disks_problem() {
+                each.problem = older;
+            } else if let Some(old) = self.old_data() {
                 each.problem = Problem::StoppedOnOldData(old.clone());
             } else if let Some(why) = self.start_refusal_on(&each.host) {
                 let what = msg!("stopped, and cannot start: {}", why.what);

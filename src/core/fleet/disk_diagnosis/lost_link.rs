@@ -4,13 +4,16 @@
 
 use crate::core::drbd::Connection;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::outdating::{can_show_age, may_go_on_alone, objection_to_lost_disk};
 use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
 use crate::core::host_facts::contact::Ability;
 use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Note;
 use crate::core::words::names::HostName;
+use crate::msg;
 
 impl<'a> Domu<'a> {
     /// The problem of a lost link, and that of a stop which a start here would end.
@@ -21,9 +24,23 @@ impl<'a> Domu<'a> {
         link: &DrbdLink<'a>,
     ) -> Vec<Problem> {
         let starts_here = self.host_to_start_without_link() == Some(on.host);
-        let mut problems = Vec::from_iter(starts_here.then_some(Problem::Stopped));
+        let mut problems = Vec::from_iter(starts_here.then(|| self.stop_without_link(on)));
         problems.extend(self.lost_link_problem(on, disk, link));
         problems
+    }
+
+    fn stop_without_link(&self, on: &DomuOnHost<'a>) -> Problem {
+        for other in &self.hosts {
+            for disk in other.disks.iter().filter(|it| has_lost_its_data(it)) {
+                let link = on.disk(disk.name()).and_then(|it| it.link_to(other.host));
+                if link.is_some_and(|it| !it.is_connected()) {
+                    let why = objection_to_lost_disk(&self.name, disk.name(), other.host);
+                    let what = msg!("stopped, and cannot start: {}", why.what);
+                    return Problem::CannotStart(Note::new(what, why.advice));
+                }
+            }
+        }
+        Problem::Stopped
     }
 
     /// Where a stopped domU can start once the other hosts have outdated their replicas. If another
@@ -33,22 +50,22 @@ impl<'a> Domu<'a> {
             return None;
         }
         self.first_host_that_wants_it()?;
-        let can_be_outdated = |on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>, link: &DrbdLink<'a>| {
-            let other = link.host().and_then(|host| self.on(host));
-            other.is_some_and(|other| {
-                other.release.supports(Ability::OutdatesByGeneration)
-                    && is_trying_to_reach(other, on, disk)
-                    && other.disk(disk.name()).is_some_and(|it| !it.has_failed())
-            })
-        };
         let is_fit = |on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>| {
             let mut lost = disk.links.iter().filter(|link| !link.is_connected());
             !disk.is_shared()
-                && disk.replica.may_be_newest()
-                && lost.all(|link| link.is_trying_to_connect() && can_be_outdated(on, disk, link))
+                && disk
+                    .configured
+                    .is_some_and(|it| may_go_on_alone(disk.replica, it))
+                && lost.all(|link| {
+                    let other = link.host().and_then(|host| self.on(host));
+                    link.is_trying_to_connect() && other.is_some_and(|it| gives_way(it, on, disk))
+                })
         };
         let fit = self.hosts.iter().filter(|on| {
-            on.can_start() && on.start_refusal().is_none() && on.disks.iter().all(|d| is_fit(on, d))
+            on.release.supports(Ability::OutdatesByGeneration)
+                && on.can_start()
+                && on.start_refusal().is_none()
+                && on.disks.iter().all(|disk| is_fit(on, disk))
         });
         let best = fit.max_by_key(|on| (on.has_state(MigrationState::Visiting), on.is_home()))?;
         Some(best.host)
@@ -117,9 +134,14 @@ impl<'a> Domu<'a> {
         }
         // The guest writes here. What matters is whether a second disk still gets the writes.
         if on.running_domain().is_some() {
+            let not_replicated =
+                LinkEffect::NotReplicated(connection.clone(), disk.last_replicated);
             return match disk.second_up_to_date_link() {
                 Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
-                None => LinkEffect::NotReplicated(connection.clone(), disk.last_replicated),
+                None if self.is_outdated_on(link.host(), disk.name()) => {
+                    LinkEffect::WithOutdatedPeer(Box::new(not_replicated))
+                }
+                None => not_replicated,
             };
         }
         let is_away_by_state_file = on.sent_to().is_some();
@@ -194,6 +216,22 @@ impl<'a> Domu<'a> {
         let position = self.hosts.iter().position(|host| host.host == on.host);
         (on.running_domain().is_none(), !on.is_home(), position)
     }
+}
+
+fn has_lost_its_data(disk: &DiskOnHost<'_>) -> bool {
+    disk.has_failed() && disk.replica.has_lost_its_data()
+}
+
+/// Whether `other` could outdate its replica of `disk` for the host of `on`, or has no data.
+fn gives_way(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
+    let Some(theirs) = other.disk(disk.name()) else {
+        return false;
+    };
+    let can_be_outdated = other.release.supports(Ability::OutdatesByGeneration)
+        && theirs
+            .configured
+            .is_some_and(|it| can_show_age(theirs.replica, it, on.host));
+    is_trying_to_reach(other, on, disk) && (can_be_outdated || has_lost_its_data(theirs))
 }
 
 /// Whether `other` is trying to connect its replica of `disk` to the host of `on`.

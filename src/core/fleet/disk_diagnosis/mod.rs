@@ -18,9 +18,11 @@ use super::disk_in_use::{
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{PeerName, Problem};
+use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::{connect, verify};
 use crate::core::words::advice::Note;
+use crate::core::words::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
     /// The problems of one disk on one host: its state, its role and its connections.
@@ -56,6 +58,12 @@ impl<'a> Domu<'a> {
     fn problems_in_use(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
         // The writes do not reach every replica, as after a disk has failed.
         let mut problems = replication_problems(disk);
+        // DRBD 8 never connects an older disk to a guest that has lost its own.
+        if let [Problem::OnlyDiskDisconnected(name, peer)] = &problems[..]
+            && self.is_outdated_on(peer.host.as_ref(), name)
+        {
+            problems = vec![Problem::OnlyOlderDisk(name.clone(), peer.clone())];
+        }
         // A shared resource is Secondary on the host to which the domU would migrate.
         problems.extend(unpromoted_target_problem(on, disk));
         if is_dual_primary_left_enabled(on, disk) {
@@ -65,6 +73,13 @@ impl<'a> Domu<'a> {
         problems.extend(self.unreplicated_peer_problems(on, disk));
         problems.extend(self.out_of_sync_problems(on, disk));
         problems
+    }
+
+    /// Whether that host has answered that its replica is Outdated.
+    fn is_outdated_on(&self, host: Option<&HostName>, name: &ResourceName) -> bool {
+        let theirs = host.and_then(|host| self.on(host)?.disk(name));
+        let mut volumes = theirs.into_iter().flat_map(|it| &it.replica.volumes);
+        volumes.any(|volume| volume.disk == Disk::Outdated)
     }
 
     /// The problem of a failed disk while the domU is down. While the domU runs, its host

@@ -51,6 +51,8 @@ pub struct DiskOnHost<'a> {
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
     pub is_consistent_but_newest: bool,
+    /// Another replica has gone on from its data, which DRBD does not show.
+    pub has_outdated_data: bool,
 }
 
 impl<'a> DiskOnHost<'a> {
@@ -65,6 +67,7 @@ impl<'a> DiskOnHost<'a> {
             resync_stalled_since: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,
+            has_outdated_data: false,
             is_disconnected_for_migration: false,
             sharing: DiskSharing::Exclusive,
             guests_while_disconnected: None,

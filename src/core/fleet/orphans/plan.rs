@@ -94,7 +94,7 @@ impl Fleet {
             good.retain(|on| on.can_start() && oldest_state(on).is_none());
             // Any other host would leave the start to the home.
             if good.iter().any(|on| on.is_home()) {
-                good.retain(|on| on.is_home());
+                good.retain(|on| on.is_home() || domu.is_sounder_than_home(on));
             }
             let hosts = good.iter().map(|on| on.host.clone()).collect();
             let unknown_mib = 0;

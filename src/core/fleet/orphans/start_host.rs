@@ -3,6 +3,7 @@
 use crate::core::drbd::{Disk, Peer};
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::describe_split_disks;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -85,7 +86,8 @@ impl Domu<'_> {
                 OldData::of(oldest_state(on_host).as_ref()),
                 // An interrupted migration of the domU, because no other host may start it then.
                 !on_host.has_migration_in_flight(),
-                // The home.
+                // The home, unless a verify has doubted it.
+                !self.is_sounder_than_home(on_host),
                 !on_host.is_home(),
                 // A gate that has nothing against the start.
                 self.failover_refusal(on_host.host).is_some(),
@@ -97,6 +99,20 @@ impl Domu<'_> {
             maybe_old_disk_state: best.and_then(oldest_state),
             is_held_up: best.is_some_and(|it| self.is_half_moved_from(it)),
         }
+    }
+
+    /// Whether a verify has doubted the disks of the home more than those of this host. Older
+    /// releases leave the start to the home all the same.
+    pub(crate) fn is_sounder_than_home(&self, on_host: &DomuOnHost<'_>) -> bool {
+        // The marks for any other host may be those of a crash.
+        let kib_from_last_primary = |disk: &DiskOnHost<'_>| {
+            let link = disk.link_to(&disk.last_primary?.host)?;
+            (!link.is_up_to_date()).then_some(link.peer?.out_of_sync_kib())
+        };
+        let homes = self.hosts.iter().filter(|it| it.is_home());
+        let disks = homes.flat_map(|home| &home.disks);
+        let at_home: u64 = disks.filter_map(kib_from_last_primary).sum();
+        on_host.release.supports(Ability::FailoverByHostName) && at_home > on_host.doubted_kib()
     }
 
     fn has_replaced_disk(&self, on_host: &DomuOnHost<'_>) -> bool {
@@ -202,6 +218,9 @@ pub(super) fn oldest_state(on_host: &DomuOnHost<'_>) -> Option<Disk> {
 
 /// The state of the disk if its data may be old. `None`: it has the newest data.
 fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
+    if disk.has_outdated_data {
+        return Some(Disk::Outdated);
+    }
     // A Consistent disk counts as UpToDate if no absent host has newer data.
     if disk.replica.is_up_to_date() || disk.is_consistent_but_newest {
         return disk.is_suspect_as_standalone().then_some(Disk::UpToDate);

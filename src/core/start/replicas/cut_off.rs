@@ -31,21 +31,32 @@ pub(super) fn proof(
     }
     // A host without a disk cannot write while it reaches only outdated ones.
     absent.retain(|link| !link.is_diskless);
-    let mut answers = absent.iter().filter_map(|link| answer_of(facts, link));
-    if let Some(there) = answers.find(|there| is_better_host(facts, there, name)) {
+    let answers = Vec::from_iter(absent.iter().filter_map(|link| answer_of(facts, link)));
+    if let Some(there) = answers.iter().find(|it| is_better_host(facts, it, name)) {
         let what = msg!("{} has the current data of DRBD {}", there.host, name);
         let start = OwnCommand::Start(facts.domu).as_fix_if(msg!("{} should run", facts.domu));
         return Err(Note::new(what, [start.on(&there.host)]));
+    }
+    if absent.is_empty() || !outdating::may_go_on_alone(replica, configured) {
+        return Err(objection);
+    }
+    for there in answers {
+        if there
+            .replica(name)
+            .is_some_and(|it| it.replica.has_lost_its_data())
+        {
+            return Err(outdating::objection_to_lost_disk(
+                facts.domu,
+                name,
+                &there.host,
+            ));
+        }
     }
     let would_yield = |link: &DrbdLink<'_>| {
         let age = answer_of(facts, link).and_then(|there| age_on(facts, there, name));
         matches!(age, Some(Age::Older | Age::Equal))
     };
-    if !absent.is_empty()
-        && absent.iter().all(would_yield)
-        && replica.may_be_newest()
-        && !configured.lacks_quorum(replica)
-    {
+    if absent.iter().all(would_yield) {
         Ok(Proof::OutdatedOverSsh)
     } else {
         Err(objection)

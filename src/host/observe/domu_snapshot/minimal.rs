@@ -113,6 +113,7 @@ impl HostState {
             dead_hosts: Vec::new(),
             ahead_of_absent_hosts: Vec::new(),
             old_data: Vec::new(),
+            outdated_data: Vec::new(),
             start_refusal: None,
             was_shut_down: false,
             crash: None,

@@ -28,6 +28,7 @@ use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, generations};
+use crate::host::outdated_data;
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
 use crate::system::{Call, System};
@@ -204,6 +205,9 @@ impl HostState {
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
+        let mut outdated = outdated_data::RECORD.known_entries(system);
+        outdated.retain(|old| snapshot.any_replica(&old.resource).is_some());
+        snapshot.outdated_data = outdated;
         // A command that holds the domU's lock may be changing its disks.
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
             snapshot.old_data =

@@ -16,11 +16,12 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES, LAST_REPLICATED};
+use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::disk_jobs;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
+use crate::host::{cut_links, outdated_data};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -90,6 +91,15 @@ pub(crate) fn take_inventory(
         })
         .cloned()
         .collect();
+    let noted = outdated_data::RECORD.known_entries(system);
+    let mut with_outdated_data = Vec::new();
+    for replica in &host_state.drbd.replicas {
+        if needs_metadata(&replica.resource)
+            && outdated_data::is_held_by(system, &host_state.drbd, replica, &noted)
+        {
+            with_outdated_data.push(replica.resource.clone());
+        }
+    }
     // The guests that run here on a shared resource which is not connected. The advice for a split
     // brain must spare them.
     let is_shared = |name: &ResourceName| {
@@ -147,10 +157,12 @@ pub(crate) fn take_inventory(
     marks.retain(|domu, _| filter.has_domu(domu));
     let mut last_primaries = LAST_PRIMARIES.known_entries(system);
     last_primaries.retain(|name, _| filter.has_resource(name));
-    let mut last_replicated = LAST_REPLICATED.known_entries(system);
+    let mut last_replicated = cut_links::last_replicated(system);
     last_replicated.retain(|name, _| {
-        drbd.kernel_replica(name)
-            .is_some_and(|it| !it.is_connected())
+        filter.has_resource(name)
+            && drbd
+                .kernel_replica(name)
+                .is_none_or(|it| !it.is_connected())
     });
     Ok(Inventory {
         last_replicated,
@@ -165,6 +177,7 @@ pub(crate) fn take_inventory(
         dead_hosts,
         taken_over,
         consistent_but_newest,
+        with_outdated_data,
         guests_while_disconnected,
         bridges,
         received_lists,

@@ -142,13 +142,15 @@ struct Setback {
 
 /// Types the commands, and agrees to their questions. It ends at the first that does not succeed.
 fn follow(hosts: &mut Recording, advice: &Advice) -> Option<Setback> {
-    for (host, command) in &advice.commands {
+    for (position, (host, command)) in advice.commands.iter().enumerate() {
         let before = hosts.lab.with(|fleet| Standing::of(fleet));
         let mut ran = hosts.run_and_agree(host, command);
         while let Some(longer) = hosts.lab.with(|fleet| with_more_proof(fleet, &ran)) {
             ran = hosts.run_and_agree(host, &longer);
         }
-        if !has_succeeded(&ran) {
+        // The commands that follow are meant to do the rest.
+        let is_continued = ran.code == PARTLY_DONE && position + 1 < advice.commands.len();
+        if !has_succeeded(&ran) && !is_continued {
             let change = hosts.lab.with(|fleet| before.first_change(fleet));
             return Some(Setback { ran, change });
         }

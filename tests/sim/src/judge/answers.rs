@@ -346,7 +346,10 @@ pub(super) fn reluctantly(_: &Question<'_>) -> Answer {
 pub(super) fn gladly_if_lost_already(asked: &Question<'_>) -> Answer {
     let is_lost = asked.guest.is_some_and(|guest| {
         let mut hosts = truth::holders(asked.fleet, guest).into_iter();
-        !hosts.any(|host| truth::has_last_write(asked.fleet, guest, host))
+        !hosts.any(|host| {
+            let is_blank = asked.replicas_on(host).iter().any(|it| it.blank);
+            !is_blank && truth::has_last_write(asked.fleet, guest, host)
+        })
     });
     either(is_lost, Answer::Gladly, Answer::Reluctantly)
 }

@@ -5,8 +5,9 @@
 //! `core::drbd::outdating` answers each request, and `core::start::claim` judges each promotion. The
 //! model takes the worst case: the gate permits every attempt, as if its answers were stale.
 //!
-//! Not modelled: several disks, a resync that takes time, and three hosts of which some are
-//! connected. A bid is assumed to end only when no request of its host is under way. In the program,
+//! Not modelled: several disks, a disk that fails, a resync that takes time, and three hosts of
+//! which some are connected.
+//! A bid is assumed to end only when no request of its host is under way. In the program,
 //! that request would have to outlast a new connection, a run of the timer, and another cut.
 
 mod decisions;
