@@ -1,13 +1,15 @@
 //! `disk cancel`: gives up an unfinished job, if the disk is in order without the rest of it.
 
-use super::cancel_move::{give_up_owed_rebuild, settle_old_host, take_back_move};
+use super::cancel_move::{give_up_owed_rebuild, leave_volumes, settle_old_host, take_back_move};
 use super::checks::how_to_finish;
 use super::domus::unbriefing;
-use super::job::{DiskJob, DiskWork};
+use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
 use super::survey::{HostDisks, Survey};
+use crate::core::drbd::Role;
+use crate::core::drbd::layout::Site;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -93,9 +95,22 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
             {
                 settle_old_host(job, relocation, removal, survey)?;
             }
+            for site in job.staying_sites() {
+                if was_restored_without(job, &site.host, survey) {
+                    take_out_source(job, site, removal, survey)?;
+                }
+            }
             leave_new_volumes(job, removal, survey)?
         }
         DiskWork::Grow(size) => check_has_not_grown(job, *size, survey)?,
+        // This frees the name of the disk, to be added anew from the old volumes.
+        DiskWork::Move(relocation) if has_only_old_volumes(job, relocation, survey) => {
+            leave_volumes(job, &relocation.from, removal, survey)?;
+            for site in job.staying_sites() {
+                take_out_source(job, site, removal, survey)?;
+            }
+            leave_new_volumes(job, removal, survey)?
+        }
         DiskWork::Move(relocation) if !relocation.is_cleanup => {
             take_back_move(job, relocation, removal, survey)?;
             leave_new_volumes(job, removal, survey)?
@@ -107,6 +122,58 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
         removal.repeat_when_up(host, OwnCommand::CancelDiskJob(&job.resource));
     }
     Ok(())
+}
+
+/// Whether the old host of a move has left, the sources are dead or have lost their disks and are
+/// not in use, and the new replica was not filled.
+fn has_only_old_volumes(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> bool {
+    let resource = &job.resource;
+    let is_lost = |site: &Site| {
+        let replica = survey.find(&site.host).and_then(|it| it.replica(resource));
+        survey.counts_as_dead(&site.host)
+            || replica.is_some_and(|it| it.has_lost_its_data() && it.role != Role::Primary)
+    };
+    let mut targets = job.new_sites().filter_map(|it| survey.find(&it.host));
+    let old = survey.find(&relocation.from.host);
+    !relocation.is_cleanup
+        && old.is_some_and(|it| it.own_layout(resource).is_none())
+        && job.staying_sites().all(is_lost)
+        && !targets.any(|it| may_be_filled(job, it))
+}
+
+/// Whether the disk was added anew while this source was dead. It would call that an old copy.
+fn was_restored_without(job: &DiskJob, source: &HostName, survey: &Survey) -> bool {
+    let has_new_disk = |host: &HostDisks| {
+        let layout = host.own_layout(&job.resource);
+        layout.is_some_and(|it| !it.has_host(source))
+            && host.former_replica(&job.resource, source).is_none()
+    };
+    let hosts = job.hosts();
+    let mut hosts = hosts.iter().filter_map(|it| survey.find(it));
+    !has_cancelled(job, source, survey) && hosts.any(has_new_disk)
+}
+
+/// Its volumes are kept, because they may have the last writes.
+fn take_out_source(
+    job: &DiskJob,
+    site: &Site,
+    removal: &mut Removal,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let Some(host) = survey.find(&site.host) else {
+        return Ok(());
+    };
+    if host
+        .replica(&job.resource)
+        .is_some_and(|it| it.role == Role::Primary)
+    {
+        return Err(msg!("{} is in use on {}.", job.resource, host.host).into());
+    }
+    let volumes = site.volumes.iter();
+    let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+    volumes.retain(|it| host.group(&it.group).is_ok() && host.volume(it).is_some());
+    let is_defined = true;
+    removal.take_from(host, volumes, is_defined)
 }
 
 fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {

@@ -171,7 +171,7 @@ pub(super) fn give_up_owed_rebuild(
 }
 
 /// Renames the volumes of a replica that has left DRBD.
-fn leave_volumes(
+pub(super) fn leave_volumes(
     job: &DiskJob,
     site: &Site,
     removal: &mut Removal,
