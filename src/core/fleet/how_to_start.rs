@@ -151,10 +151,10 @@ impl DomuSnapshot {
     pub(crate) fn how_to_start(&self) -> Advice {
         let on = DomuOnHost::of(self);
         let start = on.how_to_start(&self.domu).on(&self.host);
-        if on.absent_hosts_not_declared_dead().is_empty() {
+        if on.links().all(DrbdLink::is_connected) {
             return start;
         }
-        // Only the start asks those hosts, and may then be refused.
+        // Only the start asks the missing hosts, and may then be refused.
         start.when(msg!("{} should run", self.domu))
     }
 }

@@ -19,12 +19,17 @@ impl<'a> Domu<'a> {
     /// `recover --keep`. `recover` can then only ask for the choice.
     pub(crate) fn needs_choice_of_side(&self) -> bool {
         let is_plain = |disk: &DiskOnHost<'_>| {
-            !disk.is_shared() && disk.guests_while_disconnected.is_none() && !disk.has_failed()
+            !disk.is_shared()
+                && disk.guests_while_disconnected.is_none()
+                && disk.used_by.is_none_or(|user| *user == self.name)
+                && !disk.has_failed()
         };
+        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         let with_domain = self.hosts.iter().filter(|on| !on.domains.is_empty());
         self.has_standalone_disk()
             && self.has_writers_apart()
             && self.disks().all(is_plain)
+            && snapshots.all(|it| it.guests_while_disconnected.is_empty())
             && with_domain.count() < 2
             && !self.is_in_migration()
     }

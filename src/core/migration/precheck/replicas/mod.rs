@@ -95,7 +95,7 @@ impl Checks<'_> {
         self.add_problem(Check::Drbd, state_problem);
 
         let data_problem = target_data::mismatch_problem(here, self.there, on_source, to)
-            .or_else(|| target_data::owed_verify_problem(on_source, on_target))
+            .or_else(|| target_data::owed_verify_problem(here, on_source, on_target))
             .or_else(|| target_data::sector_problem(here, on_source, on_target, to));
         self.add_problem(Check::Drbd, data_problem);
 

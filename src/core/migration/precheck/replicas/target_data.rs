@@ -57,12 +57,14 @@ pub(super) fn mismatch_problem(
 
 /// Whichever host has lost track of its blocks, the target may lack some.
 pub(super) fn owed_verify_problem(
+    source: &DomuSnapshot,
     on_source: &ResourceSnapshot,
     on_target: Option<&ResourceSnapshot>,
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
     let command = ends.find_map(|end| end.owed_verify.clone())?;
-    let replica = &on_source.replica;
+    // `on_source` shows no lost disk.
+    let replica = &source.replica(&on_source.replica.resource)?.replica;
     let resume = Advice::resume_disk_job(&command, replica.lacks_a_disk_somewhere());
     Some((verify_is_owed(&replica.resource), resume))
 }
@@ -148,7 +150,7 @@ pub(crate) fn objections_of_thirds(
         };
         if let Some((what, advice)) = third
             .replica(name)
-            .and_then(|it| owed_verify_problem(it, None))
+            .and_then(|it| owed_verify_problem(third, it, None))
         {
             objections.push(Objection::new(Check::Drbd, what, advice));
         }
