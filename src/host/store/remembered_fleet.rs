@@ -3,12 +3,12 @@
 //! The other hosts have the same records, so the next list or `status --fleet` fills a lost file
 //! again. Until then a damaged one stays, as the sign that they have to be asked.
 
-use crate::core::login::key_lines;
+use crate::core::login::{AUTHORIZED_KEYS, key_lines};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::HostName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
-use crate::peer::ssh;
 use crate::system::System;
+use std::path::Path;
 
 const RECORD: Record<RememberedFleet> = Record::new(
     "/var/lib/xen-migrate/fleet.json",
@@ -31,7 +31,9 @@ pub(crate) fn is_damaged(system: &dyn System) -> bool {
 
 /// The hosts that `setup ALL` has joined with this one, by their keys.
 pub(crate) fn members(system: &dyn System) -> Vec<HostName> {
-    key_lines::fleet_members(&ssh::authorized_keys(system).unwrap_or_default())
+    let path = system.resolve(Path::new(AUTHORIZED_KEYS));
+    let file = path.and_then(|path| system.read_text(&path));
+    key_lines::fleet_members(&file.unwrap_or_default())
 }
 
 /// Changes the records, and returns them. A failure to save them is ignored.

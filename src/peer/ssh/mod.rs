@@ -41,12 +41,8 @@ const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_
 /// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
 /// same, so these are also the rights to advise for this host's key there.
 pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
-    rights_of(&authorized_keys(system)?, peer)
-}
-
-pub(crate) fn authorized_keys(system: &dyn System) -> Option<String> {
     let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
-    system.read_text(&path).ok()
+    rights_of(&system.read_text(&path).ok()?, peer)
 }
 
 fn has_config(system: &dyn System) -> bool {
