@@ -43,7 +43,6 @@ use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -467,8 +466,8 @@ fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
 
 /// The text of `/proc/drbd`. `None` if the file does not exist.
 fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
-    match system.read(Path::new(PROC_DRBD)) {
-        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+    match system.read_text(PROC_DRBD) {
+        Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(DrbdError(format!("{PROC_DRBD}: {error}"))),
     }
