@@ -168,10 +168,8 @@ pub(crate) fn learn_from_answers<'a>(
     answers: impl IntoIterator<Item = &'a Inventory>,
 ) {
     for news in answers.into_iter().flat_map(|there| there.news_for(us)) {
-        if configured.iter().any(|it| it.resource == news.resource)
-            && let Err(why) = save(system, us, &news)
-        {
-            system.log(&why.english());
+        if configured.iter().any(|it| it.resource == news.resource) {
+            system.log_error(save(system, us, &news));
         }
     }
 }
