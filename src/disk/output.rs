@@ -17,7 +17,6 @@ use crate::core::words::size::{MIB, Size};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 
 pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey) {
     let moved = Vec::from_iter(plan.jobs.iter().map(|it| &it.job.resource));
@@ -91,9 +90,7 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
     }
     for (resource, why) in &plan.skipped {
         let what = msg!("{} is left out: {}", resource, why.what);
-        context
-            .console
-            .print_with_advice(To::Err, &what, &why.advice, ADVICE_INDENT);
+        context.print_with_advice(To::Err, &what, &why.advice);
     }
 }
 
@@ -450,8 +447,6 @@ pub(super) fn print_left_volumes(context: Context<'_>, volumes: &[LeftVolume]) {
             msg!("you no longer need it")
         };
         let advice = Advice::If(condition, left.command.clone()).on(&left.host);
-        context
-            .console
-            .print_with_advice(To::Out, &what, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Out, &what, &[advice]);
     }
 }

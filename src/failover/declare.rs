@@ -187,10 +187,7 @@ fn warn_of_domus_without_autostart(context: Context<'_>, declaration: &Declarati
             "For that, put their configs into {} where they run.",
             BOOT_FOLDER
         );
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[Advice::Do(advice)], indent);
+        context.print_with_advice(To::Warning, &text, &[Advice::Do(advice)]);
     }
 }
 

@@ -208,9 +208,7 @@ fn warn_of_maintenance(context: Context<'_>) {
         );
         let end = OwnCommand::EndMaintenance.to_string();
         let advice = Advice::If(msg!("it is over"), end);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[advice], 2);
+        context.print_with_advice(To::Warning, &text, &[advice]);
     }
 }
 

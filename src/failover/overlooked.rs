@@ -330,9 +330,7 @@ fn warn_of_hangs(context: Context<'_>, fleet: &Fleet, dead: &[HostName], domus: 
         if found.problem.is_hang() {
             let note = found.note(us);
             let text = msg!("Warning: {}: {}", found.domu, note.what);
-            context
-                .console
-                .print_with_advice(To::Err, &text, &note.advice, 2);
+            context.print_with_advice(To::Err, &text, &note.advice);
         }
     }
 }
@@ -452,9 +450,7 @@ pub(super) fn report_broken_configs(
 
         // A domU that was stopped on purpose is named, but does not count.
         if marks.get(domu).is_some_and(|mark| mark.off) {
-            context
-                .console
-                .print_with_advice(To::Err, &text, &advice, 2);
+            context.print_with_advice(To::Err, &text, &advice);
         } else {
             report_problem(context, Note::new(text, advice), result);
         }

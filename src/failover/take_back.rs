@@ -84,10 +84,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
         let advice = OwnCommand::NotDeadInAnyRelease(host)
             .as_fix()
             .on(&other.host);
-        let indent = 2;
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[advice], indent);
+        context.print_with_advice(To::Err, &text, &[advice]);
         exit = Exit::PartlyFailed;
     }
     exit

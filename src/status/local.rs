@@ -88,7 +88,7 @@ pub(super) fn run(
             table::print_unmanaged_domains(context, args, &[here], !report.domus.is_empty());
         }
         if let Some(note) = status.note_of_idle_boot_configs(system) {
-            console.print_with_advice(To::Err, &note.what, &note.advice, 2);
+            context.print_with_advice(To::Err, &note.what, &note.advice);
         }
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, &[here]);

@@ -25,7 +25,6 @@ use crate::msg;
 use crate::peer::root_login::RootLogin;
 use crate::peer::root_program::{first_step, program_here, read_report, step_call};
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;
@@ -504,8 +503,6 @@ impl<'a> FleetSetup<'a> {
     fn print_problem(&mut self, host: &HostName, why: Message) {
         self.has_problems = true;
         let text = msg!("{}: {}", host, why);
-        self.context
-            .console
-            .print_with_advice(To::Err, &text, &[], ADVICE_INDENT);
+        self.context.print_with_advice(To::Err, &text, &[]);
     }
 }

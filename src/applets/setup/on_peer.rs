@@ -12,7 +12,6 @@ use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
-use crate::system::console::ADVICE_INDENT;
 use crate::system::{Input, To};
 use std::time::Duration;
 
@@ -54,9 +53,7 @@ pub(super) fn rights_for_new_line(
     };
     let text = msg!("The key gets no --fleet on {}. {}", peer, why_narrow);
     let widen = OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other"));
-    context
-        .console
-        .print_with_advice(To::Err, &text, &[widen], ADVICE_INDENT);
+    context.print_with_advice(To::Err, &text, &[widen]);
     KeyRights::Migrations
 }
 

@@ -44,10 +44,7 @@ pub(super) fn install(
         return;
     };
     let (text, advice) = describe_error(context.system, why, us, &args.host);
-    let indent = 2;
-    context
-        .console
-        .print_with_advice(To::Err, &text, &advice, indent);
+    context.print_with_advice(To::Err, &text, &advice);
 }
 
 /// What to say if the peer's key could not be installed or does not work, and what to advise.

@@ -16,7 +16,6 @@ use crate::failover::{by_lists, report};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 
 /// Prints what the operator is to agree to.
 pub(super) fn print_plan(
@@ -126,9 +125,7 @@ pub(super) fn report_parts_left_to_operator(
         if is_stalled || is_awaited {
             report_problem(context, Note::new(text, advice), result);
         } else {
-            context
-                .console
-                .print_with_advice(To::Err, &text, &advice, ADVICE_INDENT);
+            context.print_with_advice(To::Err, &text, &advice);
         }
     }
 }
@@ -186,9 +183,7 @@ pub(super) fn report_not_started(
     if !failed.is_empty() && !job.is_dry_run {
         let text = msg!("Not seen running: {}", failed);
         let advice = Advice::If(msg!("that is resolved"), again);
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Err, &text, &[advice]);
     }
     report::warn_of_other_absent_hosts(context, job, &selection.declaration);
 }

@@ -145,9 +145,7 @@ pub(super) fn name_others_still_down(
         });
         Advice::If(msg!("they should run"), command)
     };
-    context
-        .console
-        .print_with_advice(To::Warning, &text, &[advice], 2);
+    context.print_with_advice(To::Warning, &text, &[advice]);
 }
 
 /// Says that the domU runs here already. Any state entry but that of a visitor is left to

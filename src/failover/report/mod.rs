@@ -35,7 +35,6 @@ use crate::host::observe::cluster_status;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 use commands::failover_all_for;
 use commands::{failover_advice_if, failover_all_command, failover_command, failover_if_wanted};
 use std::cell::LazyCell;
@@ -45,9 +44,7 @@ use std::slice;
 fn print_note(context: Context<'_>, to: To, note: &Note) {
     match note.advice.as_slice() {
         [] => context.console.print_message(to, &note.what),
-        advice => context
-            .console
-            .print_with_advice(to, &note.what, advice, ADVICE_INDENT),
+        advice => context.print_with_advice(to, &note.what, advice),
     }
 }
 
@@ -379,9 +376,7 @@ pub(super) fn warn_of_other_absent_hosts(
             ..job.clone()
         });
         let advice = Advice::If(msg!("{} is dead", host), command);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Warning, &text, &[advice]);
     }
 }
 
@@ -408,9 +403,7 @@ pub(super) fn warn_of_survivors_to_notify(
             join(&declaration.hosts, ", ")
         );
         let advice = failover_all_for(job, fleet, host);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &[advice], ADVICE_INDENT);
+        context.print_with_advice(To::Warning, &text, &[advice]);
     }
 }
 

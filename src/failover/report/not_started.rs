@@ -7,7 +7,7 @@ use std::slice;
 
 use super::commands::failover_all_for;
 use super::commands::{failover_advice_if, failover_all_command, failover_if_wanted};
-use super::{ADVICE_INDENT, print_note, report_left_off, report_not_tried};
+use super::{print_note, report_left_off, report_not_tried};
 use crate::core::drbd::{Connection, Disk};
 use crate::core::fleet::{Domu, Fleet, Orphans, Problem};
 use crate::core::stored::failover_result::FailoverResult;
@@ -20,6 +20,7 @@ use crate::failover::whole_host::orphans_ready_on;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
+use crate::system::console::ADVICE_INDENT;
 
 /// Names the domUs that are left to Pacemaker, if there are any.
 pub(in crate::failover) fn report_pacemaker_domus(
@@ -121,9 +122,7 @@ fn report_startable_elsewhere(
         } else {
             slice::from_ref(advice)
         };
-        context
-            .console
-            .print_with_advice(To::Out, text, advice, ADVICE_INDENT);
+        context.print_with_advice(To::Out, text, advice);
     }
 }
 

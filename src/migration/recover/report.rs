@@ -34,7 +34,7 @@ pub(super) fn report_nothing_to_settle(
     if let Some(there) = there.filter(|there| there.has_migration_cap()) {
         let text = msg!("{} is still slowed on {}.", here.domu, there.host);
         let advice = Advice::recover(&here.domu).on(&there.host);
-        print_problem(context, &text, &[advice]);
+        context.print_with_advice(To::Err, &text, &[advice]);
         return Exit::Failed;
     }
     // "Nothing to recover" would be wrong if replicas disagree. `one_domu` repairs those
@@ -157,7 +157,7 @@ pub(super) fn report_uninspected_peer(
     let again = Advice::recover_once_reachable(domu, peer);
     let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
     let text = msg!("{} is running on {}. {}", domu, us, error.message());
-    print_problem(context, &text, &advice);
+    context.print_with_advice(To::Err, &text, &advice);
     let exit = match error.fault {
         PeerFault::Unreachable(_) => Exit::Unreachable,
         _ => Exit::Undecided,
@@ -201,7 +201,7 @@ pub(super) fn report_disconnected(
     for split in disconnected {
         if let Some(job) = unfinished_move(&jobs, &split.resource) {
             let Note { what, advice } = job.note();
-            print_problem(context, &what, &advice);
+            context.print_with_advice(To::Err, &what, &advice);
             continue;
         }
         context.err(msg!("{}.", split.what));
@@ -210,12 +210,4 @@ pub(super) fn report_disconnected(
         }
     }
     Exit::Failed
-}
-
-/// Prints a problem on standard error, and its advice below it.
-fn print_problem(context: Context<'_>, text: &Message, advice: &[Advice]) {
-    let indent = 2;
-    context
-        .console
-        .print_with_advice(To::Err, text, advice, indent);
 }

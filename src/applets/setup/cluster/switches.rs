@@ -13,7 +13,6 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, has_host};
 use crate::host::context::Context;
 use crate::host::observe::readiness;
-use crate::system::console::ADVICE_INDENT;
 use crate::system::{System, To};
 use crate::{msg, power};
 
@@ -79,8 +78,6 @@ pub(super) fn print_limit(context: Context<'_>, config: &ClusterConfig, reports:
     };
     if let Some(limit) = layout.limit().filter(|it| !it.is_accepted) {
         let text = msg!("Warning: {}", limit.note.what);
-        context
-            .console
-            .print_with_advice(To::Warning, &text, &limit.note.advice, ADVICE_INDENT);
+        context.print_with_advice(To::Warning, &text, &limit.note.advice);
     }
 }
