@@ -179,10 +179,7 @@ fn save_and_repair(
     let mut exit = save_declaration(Context { reason, ..context }, us, declaration);
     // These migrations could not be ended, because they were waiting for a dead host.
     for (domu, host) in &declaration.interrupted_migrations {
-        let recovered = recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
-            context.err(failure.text());
-            failure.exit
-        });
+        let recovered = context.exit_of(recover::on_host(context, us, domu, host));
         if recovered != Exit::Done {
             exit = Exit::Failed;
         }
