@@ -143,14 +143,7 @@ pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResu
             is_unattended: true,
             ..Declaration::default()
         };
-        save_declaration(
-            Context {
-                reason: Some(&job.reason),
-                ..context
-            },
-            &us,
-            &declaration,
-        );
+        save_declaration(context.with_reason(Some(&job.reason)), &us, &declaration);
     }
     Ok(())
 }
