@@ -285,11 +285,7 @@ fn begin_data_generations(
     let mut starter = Starter::begin(context, &purpose)?;
     let host_state = inspect_host(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
-    let wanted = WantedStart {
-        planned: &planned,
-        cause: StartCause::FailoverAll,
-        trust_quorum: false,
-    };
+    let wanted = WantedStart::new(&planned, StartCause::FailoverAll);
     let inquiry =
         &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
