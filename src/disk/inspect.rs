@@ -168,9 +168,7 @@ pub(super) fn read_dump(
     dump: Output,
 ) -> Result<(DrbdState, ConfLayout), Message> {
     let drbd = parse_drbd_conf(system, us, Ok(dump.clone())).with_current_replicas(system);
-    if !drbd.read_errors.is_empty() {
-        return Err(Message::plain(drbd.read_errors.join("; ")));
-    }
+    drbd.check_was_read()?;
     // The one failure that is no error is that of a drbd.conf without resources.
     if !dump.is_success() {
         return Ok((drbd, ConfLayout::default()));

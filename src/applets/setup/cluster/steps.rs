@@ -111,9 +111,7 @@ pub(in crate::applets::setup) fn perform(
 
 fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<MemberFacts, Message> {
     let drbd = drbd_state(system, us);
-    if !drbd.read_errors.is_empty() {
-        return Err(Message::plain(drbd.read_errors.join("; ")));
-    }
+    drbd.check_was_read()?;
     let programs = [
         "/usr/sbin/corosync",
         "/usr/sbin/pacemakerd",
