@@ -76,11 +76,14 @@ pub(in crate::applets::setup) fn perform(
 ) -> Result<(), Message> {
     match step {
         ClusterStep::Inspect(hosts) => {
-            if let Err(note) = power_tab::read(system) {
+            let table = power_tab::read(system).map_err(|note| {
                 report.cause = Some(StoredNote::of(&note));
-                return Err(note.what);
-            }
-            report.cluster = Some(inspect(system, us, hosts)?);
+                note.what
+            })?;
+            report.cluster = Some(MemberFacts {
+                switched_hosts: table.hosts(),
+                ..inspect(system, us, hosts)?
+            });
         }
         ClusterStep::InspectMembership => report.cluster = Some(membership(system)?),
         ClusterStep::ProbeQdevice(address) => qdevice::probe(system, *address)?,
@@ -132,7 +135,6 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         has_softdog: cluster_installation::has_softdog(system),
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
         is_in_maintenance: cluster_maintenance::read(system).is_some(),
-        switched_hosts: power_tab::read(system).map_err(|note| note.what)?.hosts(),
         drbd_addresses: drbd.conf.addresses.clone(),
         has_drbd9: drbd.major_version == Some(DrbdVersion::V9),
         unprotected: cluster_status::unprotected_resources(system, &drbd),
