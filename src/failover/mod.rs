@@ -206,8 +206,7 @@ fn warn_of_maintenance(context: Context<'_>) {
             "Warning: no domU starts at boot while this host is {}.",
             mark
         );
-        let end = OwnCommand::EndMaintenance.to_string();
-        let advice = Advice::If(msg!("it is over"), end);
+        let advice = OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"));
         context.print_with_advice(To::Warning, &text, &[advice]);
     }
 }

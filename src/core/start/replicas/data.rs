@@ -86,8 +86,7 @@ fn objection_to_unattached_peer_disk(
         DrbdLink::of(peer, Some(configured)).display_name(),
         volume.disk
     );
-    let command = OwnCommand::failover(domu).to_string();
-    let advice = Advice::If(msg!("its data is not newer"), command);
+    let advice = OwnCommand::failover(domu).as_fix_if(msg!("its data is not newer"));
     Some(Note::new(
         what,
         check_usable(replica).is_ok().then_some(advice),
