@@ -74,7 +74,8 @@ mod tests {
     use crate::core::drbd::{
         Connection, Disk, Fencing, Options, Replica, ResourceConfig, Role, UNNAMED_PEER,
     };
-    use crate::core::words::xen::{BlockDevice, Domain, DomainState, ShutdownReason};
+    use crate::core::migration::testing::state;
+    use crate::core::words::xen::{BlockDevice, Domain, ShutdownReason};
 
     fn promoted() -> Replica {
         Replica {
@@ -286,18 +287,11 @@ mod tests {
 
     #[test]
     fn a_new_domu_needs_connected_disks() {
-        let state = DomainState {
-            running: false,
-            blocked: true,
-            paused: false,
-            shutdown: None,
-            dying: false,
-        };
         let domain = Domain {
             name: "web".into(),
             id: 3,
             memory: 128,
-            state,
+            state: state("-b----"),
             uuid: None,
             vcpus: None,
         };

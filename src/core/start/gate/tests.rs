@@ -4,11 +4,12 @@ use crate::core::drbd::{
     UNNAMED_PEER, Volume, testing,
 };
 use crate::core::host_facts::lock_holder::LockHolder;
+use crate::core::migration;
 use crate::core::placement::{DesiredState, Home, Placement};
-use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::storage::DiskSnapshot;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::message::ToMessage;
-use crate::core::words::xen::{Domain, DomainState};
+use crate::core::words::xen::Domain;
 
 fn name(text: &str) -> ResourceName {
     text.parse().unwrap()
@@ -16,14 +17,8 @@ fn name(text: &str) -> ResourceName {
 
 fn disk(resource: Option<&str>) -> DiskSnapshot {
     DiskSnapshot {
-        vdev: "xvda".into(),
         target: "x".into(),
-        resource: resource.map(name),
-        stack: None,
-        may_be_on: Vec::new(),
-        promoter: Promoter::HotplugScript,
-        writable: true,
-        cdrom: false,
+        ..migration::testing::disk(resource)
     }
 }
 
@@ -36,34 +31,19 @@ fn file(resource: &str) -> ResourceConfig {
 }
 
 fn domain(called: &str) -> Domain {
-    let state = DomainState {
-        running: false,
-        blocked: false,
-        paused: false,
-        shutdown: None,
-        dying: false,
-    };
     Domain {
         name: called.into(),
         id: 7,
         memory: 512,
-        state,
+        state: migration::testing::state("------"),
         uuid: None,
         vcpus: None,
     }
 }
 
 fn state_entry(state: MigrationState) -> StateEntry {
-    StateEntry {
-        domu: "web".parse().unwrap(),
-        state,
-        host: "beta".parse().unwrap(),
-        since: Moment(0),
-        resources_to_restore: vec![],
-        home: None,
-        previous_host: None,
-        never_ran_here: false,
-    }
+    let (web, beta) = ("web".parse().unwrap(), "beta".parse().unwrap());
+    StateEntry::new(&web, state, &beta, Moment(0))
 }
 
 /// The input of [`decide`]. Each test changes a part of it.
