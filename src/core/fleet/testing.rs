@@ -157,7 +157,7 @@ pub(crate) fn no_answer(kind: NoAnswerKind) -> NoAnswer {
 }
 
 /// As a peer sends it.
-fn inventory(name: &str, all: &[&str]) -> Inventory {
+pub(crate) fn inventory(name: &str, all: &[&str]) -> Inventory {
     let others = all.iter().filter(|other| **other != name);
     let peers: Vec<Value> = others
         .clone()

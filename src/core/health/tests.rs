@@ -1,11 +1,12 @@
 use super::*;
 use crate::core::drbd::{DrbdVersion, Fencing};
+use crate::core::fleet::testing::inventory;
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
 use crate::core::migration::testing;
-use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::{MigrationState, Moment};
 use crate::core::words::xen::Toolstack;
 use crate::msg;
@@ -39,56 +40,15 @@ fn no_answer(text: &str, advice: Option<&str>) -> NoAnswer {
 }
 
 fn survey(end: DomuSnapshot) -> Inventory {
+    let host = inventory(end.host.as_str(), &[]);
     Inventory {
-        remembered: Default::default(),
-        accepts_commands: false,
-        notifier: None,
-        cluster: None,
-        marks: Default::default(),
-        damaged_marks: Default::default(),
-        received_lists: Default::default(),
-        listed_domus: None,
-        lost_replicas: Default::default(),
-        may_go_down: false,
-        taken_over: Default::default(),
-        stalled_resyncs: Default::default(),
-        last_replicated: Default::default(),
-        protocol: PROTOCOL,
         version: "1".into(),
-        host: end.host.clone(),
-        toolstack: Toolstack::Xl,
         now: Moment(100),
-        domains: vec![],
         replicas: vec![],
         configs: vec![],
-        state_entries: vec![],
-        table_entries: vec![],
-        read_errors: vec![],
-        peers_not_shown_by_kernel: vec![],
-        busy_domus: vec![],
-        receiving: vec![],
-        awaiting_autostart: vec![],
-        last_seen_elsewhere: Default::default(),
-        last_primaries: Default::default(),
-        snapshots: vec![],
-        problems: vec![],
         configured: vec![],
-        peers: vec![],
-        drbd_addresses: vec![],
-        maintenance: None,
-        dead_hosts: vec![],
-        former_replicas: Vec::new(),
-        unfinished_disks: Vec::new(),
-        cancelled_disk_jobs: Vec::new(),
-        guests_while_disconnected: Default::default(),
-        failover_refusals: Default::default(),
-        unmanaged_domains: vec![],
-        disk_users: vec![],
-        bridges: Default::default(),
-        consistent_but_newest: vec![],
-        with_outdated_data: vec![],
-        capacity: None,
         health: Some(Box::new(health_of(end))),
+        ..host
     }
 }
 
