@@ -7,6 +7,7 @@ use crate::core::stored::rename::{HostRename, peer_of_key};
 use crate::core::words::names::{HostName, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::domu_lists;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::System;
@@ -37,15 +38,13 @@ pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostNam
 
 /// A peer with a key that has left drbd.conf without a move, and one without a key that is in it.
 fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(HostName, HostName)> {
-    let old = state.received_lists(system).keys().find(|host| {
-        let has_moved = || {
-            let former = FORMER_REPLICAS.known_entries(system);
-            former.iter().any(|it| it.host.same_host(host))
-        };
-        !state.drbd.is_in_conf(host) && ssh::rights_of_peer(system, host).is_some() && !has_moved()
-    })?;
     let new = peers_without_key(system, &state.drbd.conf.resources).pop()?;
-    Some((old.clone(), new))
+    let former = FORMER_REPLICAS.known_entries(system);
+    let old = domu_lists::all_received(system).into_keys().find(|host| {
+        let has_moved = former.iter().any(|it| it.host.same_host(host));
+        !state.drbd.is_in_conf(host) && ssh::rights_of_peer(system, host).is_some() && !has_moved
+    })?;
+    Some((old, new))
 }
 
 /// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
