@@ -10,8 +10,8 @@ use crate::cli::status::StatusArgs;
 use crate::core::fleet::{
     Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, Verdict, join_by_cause,
 };
-use crate::core::inventory::HostProblem;
 use crate::core::inventory::notifier::Notifier;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
@@ -35,6 +35,8 @@ pub(super) struct ProblemReport {
     causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
     /// The entries that are about a host to which only this one has no link, by their indexes.
     cut_off_hosts: BTreeMap<usize, HostName>,
+    /// The unfinished renames, which come before all other advice.
+    renames: Vec<Message>,
     /// The hosts that have not answered.
     missing_hosts: Vec<HostName>,
     /// The domUs of which a problem has a command.
@@ -154,6 +156,9 @@ impl ProblemReport {
         } else {
             Severity::Warning
         };
+        if problem.kind() == ProblemKind::Rename {
+            self.renames.push(problem.what.clone());
+        }
         let note = Note::new(problem.what.clone(), fix);
         self.problems.push(Diagnostic::new(host, severity, note));
     }
@@ -277,7 +282,9 @@ impl ProblemReport {
         // For a fleet they are joined already.
         let wants_rebalance = self.fleet.is_none() && self.solved_by_rebalance.len() > 1;
         let mut problems = Vec::from_iter(self.by_cause(|_| true).into_iter().enumerate());
-        problems.sort_by_key(|(_, entry)| Reverse(self.urgency(entry)));
+        problems.sort_by_key(|(_, entry)| {
+            Reverse((self.renames.contains(&entry.note.what), self.urgency(entry)))
+        });
         for (n, (index, entry)) in problems.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
             let is_repeated = problems.get(n + 1).is_some_and(|(_, next)| {

@@ -44,6 +44,8 @@ pub enum ProblemKind {
     OldCopyElsewhere,
     /// Its disk of `resource` has failed, and may be replaced.
     FailedDisk,
+    /// `setup --renamed-from` is missing, so other advice may be refused.
+    Rename,
     /// Also a kind of a later release.
     #[serde(other)]
     Other,

@@ -1,7 +1,7 @@
 //! Finds the migration keys that still have the old name of a renamed host.
 
 use crate::core::drbd::ResourceConfig;
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::stored::rename::{HostRename, peer_of_key};
 use crate::core::words::names::{HostName, has_host};
@@ -22,9 +22,11 @@ pub(crate) fn problem(system: &dyn System, state: &HostState) -> Option<HostProb
         None => names_of_renamed_peer(system, state)?,
     };
     let what = msg!("a migration key here is for {}, and none for {}", old, new);
-    Some(HostProblem::new(
+    let advice = HostRename { old, new }.advice();
+    Some(HostProblem::of_kind(
+        ProblemKind::Rename,
         what,
-        Some(HostRename { old, new }.advice()),
+        Some(advice),
     ))
 }
 
