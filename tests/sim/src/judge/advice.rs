@@ -232,9 +232,9 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
     };
     let ran = &setback.ran;
     if ran.code == PARTLY_DONE
-        && hosts
-            .lab
-            .with(|fleet| has_started_all_it_can(fleet, missing))
+        && hosts.lab.with(|fleet| {
+            has_started_all_it_can(fleet, missing) || awaits_only_a_host_key(fleet, ran, missing)
+        })
     {
         return Ok(());
     }
@@ -288,6 +288,13 @@ fn has_started_all_it_can(fleet: &Fleet, missing_before: usize) -> bool {
     };
     let missing = truth::missing_guests(fleet);
     (1..missing_before).contains(&missing.len()) && missing.iter().all(is_out_of_reach)
+}
+
+/// Some guests work again, and the command says how to accept a new machine, which is up to a person.
+fn awaits_only_a_host_key(fleet: &Fleet, ran: &Ran, missing_before: usize) -> bool {
+    let mut commands = all_printed_by(ran).into_iter().flat_map(|it| it.commands);
+    truth::missing_guests(fleet).len() < missing_before
+        && commands.any(|(_, command)| command.starts_with("ssh-keygen "))
 }
 
 /// It repeats the command with other words or on another host, or is a failover.
