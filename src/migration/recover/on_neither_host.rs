@@ -25,6 +25,7 @@ use crate::core::placement::HostRecords;
 use crate::core::replication::thirds;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::status_file::StateEntry;
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::names::{DomuName, HostName};
@@ -88,7 +89,9 @@ pub(crate) fn end_migration(
         context.out(msg!("{} is stopped, and stays off until: {}", domu, start));
         return Ok(Some(Exit::Done));
     }
-    print_stopped(context, &domu, &here, &there);
+    // The start goes by the new state entry, and by the third hosts too.
+    let start = session.inspect_here()?.how_to_start();
+    print_stopped(context, &here, &there, &start);
     Ok(Some(Exit::Undecided))
 }
 
@@ -246,7 +249,7 @@ fn forget_run_here_if_peer_asked(
 }
 
 /// Prints that the domU is down, the state of its disks, and how to start it.
-fn print_stopped(context: Context<'_>, domu: &DomuName, here: &DomuSnapshot, there: &DomuSnapshot) {
+fn print_stopped(context: Context<'_>, here: &DomuSnapshot, there: &DomuSnapshot, start: &Advice) {
     let is_up_to_date_everywhere = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here
         .all_replicas()
@@ -258,10 +261,10 @@ fn print_stopped(context: Context<'_>, domu: &DomuName, here: &DomuSnapshot, the
     };
     context.err(msg!(
         "{} is stopped on {} and {}.\n{}\n  {}",
-        domu,
+        here.domu,
         here.host,
         there.host,
         disks,
-        context.advice(&here.how_to_start(), &here.host)
+        context.advice(start, &here.host)
     ));
 }
