@@ -85,7 +85,14 @@ impl LeftVolumes {
         }
 
         let origins = origins_of(&original, host, survey);
-        if has_data && origins.iter().any(|it| !it.can_do_without(host, survey)) {
+        // A move that has lost its source is cancelled, and leaves no disk until one is added anew.
+        let is_of_cancelled = id.is_some_and(|id| host.cancelled_jobs.contains(&id));
+        let has_left = host.former_replicas.iter().any(|it| it.host == host.host);
+        let is_last_copy = is_of_cancelled && has_left && origins.is_empty();
+        let was_source = is_of_cancelled
+            && !has_left
+            && origins.iter().all(|it| !it.hosts.contains(&&host.host));
+        if has_data && (is_last_copy || origins.iter().any(|it| !it.can_do_without(host, survey))) {
             return self.add_reserve(host, volume.name.path());
         }
         self.left_behind.push(LeftVolume {
@@ -93,7 +100,8 @@ impl LeftVolumes {
             volume: volume.name.path(),
             bytes: Some(volume.size),
             command: format!("lvremove {}", volume.name),
-            may_be_newer: has_data && origins.iter().any(|it| it.may_be_older(host, survey)),
+            may_be_newer: has_data
+                && (was_source || origins.iter().any(|it| it.may_be_older(host, survey))),
             job_id: id,
         });
     }
