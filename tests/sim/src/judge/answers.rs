@@ -342,13 +342,14 @@ pub(super) fn reluctantly(_: &Question<'_>) -> Answer {
     Answer::Reluctantly
 }
 
-/// The guest's last write is on none of its present hosts.
+/// The guest's last write is on none of its present hosts, or only on a blank or partial disk.
 pub(super) fn gladly_if_lost_already(asked: &Question<'_>) -> Answer {
     let is_lost = asked.guest.is_some_and(|guest| {
         let mut hosts = truth::holders(asked.fleet, guest).into_iter();
         !hosts.any(|host| {
-            let is_blank = asked.replicas_on(host).iter().any(|it| it.blank);
-            !is_blank && truth::has_last_write(asked.fleet, guest, host)
+            let is_of_no_use = |it: &&Replica| it.blank || it.disks.contains(&Disk::Inconsistent);
+            !asked.replicas_on(host).iter().any(is_of_no_use)
+                && truth::has_last_write(asked.fleet, guest, host)
         })
     });
     either(is_lost, Answer::Gladly, Answer::Reluctantly)

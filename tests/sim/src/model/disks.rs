@@ -4,6 +4,7 @@
 use crate::model::Fleet;
 use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::fencing::is_old;
+use crate::model::sync::Comparison;
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 /// What the meta data of DRBD 9 says of the fencing towards a peer. `net-options` does not change it.
@@ -310,9 +311,18 @@ impl Fleet {
         self.settle_links();
     }
 
-    /// A disk that was detached is taken for old until a peer has been compared with it.
+    /// A disk that was detached is taken for old until a peer has been compared with it. Between two
+    /// Secondaries, DRBD 8 makes a newer one the source of a resync (seen on real hosts).
     pub fn attach_backing_disk(&mut self, host: &str, resource: &str) {
         let is_v9 = self.host(host).drbd == DrbdVersion::V9;
+        let is_newer = self.replica(host, resource).is_some_and(|it| {
+            let is_older =
+                |peer: &str| self.compare(resource, host, peer) == Comparison::FirstNewer;
+            let mut peers = it.connected();
+            it.is_diskless()
+                && it.role == Role::Secondary
+                && peers.any(|(peer, link)| link.seen_role == Role::Secondary && is_older(peer))
+        });
         let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) else {
             return;
         };
@@ -321,6 +331,10 @@ impl Fleet {
             replica.options.fencing = replica.configured.fencing.clone();
         }
         if let Some(disks) = replica.unattached.take() {
+            return self.attach_late_disk(host, resource, disks);
+        }
+        if is_newer && !is_v9 {
+            let disks = vec![Disk::UpToDate; replica.disks.len()];
             return self.attach_late_disk(host, resource, disks);
         }
         let state = if replica.current == JUST_CREATED {
