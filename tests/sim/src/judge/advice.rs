@@ -227,13 +227,14 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
 /// `story` has the command that gave the first advice, and each setback since.
 fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> Result<(), Breach> {
     let missing = hosts.lab.with(|fleet| truth::missing_guests(fleet)).len();
+    let working = hosts.lab.with(|fleet| working_guests(fleet));
     let Some(setback) = follow(hosts, advice) else {
         return Ok(());
     };
     let ran = &setback.ran;
     if ran.code == PARTLY_DONE
         && hosts.lab.with(|fleet| {
-            has_started_all_it_can(fleet, missing) || awaits_only_a_host_key(fleet, ran, missing)
+            has_started_all_it_can(fleet, missing) || awaits_only_a_host_key(fleet, ran, working)
         })
     {
         return Ok(());
@@ -290,10 +291,16 @@ fn has_started_all_it_can(fleet: &Fleet, missing_before: usize) -> bool {
     (1..missing_before).contains(&missing.len()) && missing.iter().all(is_out_of_reach)
 }
 
+/// Also those that no table names, because their home is a new machine.
+fn working_guests(fleet: &Fleet) -> usize {
+    let guests = fleet.guests.keys();
+    guests.filter(|it| truth::works(fleet, it)).count()
+}
+
 /// Some guests work again, and the command says how to accept a new machine, which is up to a person.
-fn awaits_only_a_host_key(fleet: &Fleet, ran: &Ran, missing_before: usize) -> bool {
+fn awaits_only_a_host_key(fleet: &Fleet, ran: &Ran, working_before: usize) -> bool {
     let mut commands = all_printed_by(ran).into_iter().flat_map(|it| it.commands);
-    truth::missing_guests(fleet).len() < missing_before
+    working_guests(fleet) > working_before
         && commands.any(|(_, command)| command.starts_with("ssh-keygen "))
 }
 
