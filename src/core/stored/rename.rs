@@ -17,7 +17,11 @@ pub(crate) struct HostRename<'a> {
 impl HostRename<'_> {
     /// For a host whose files still have the old name.
     pub(crate) fn advice(self) -> Advice {
-        OwnCommand::Rename(self.old, self.new).as_fix_if(msg!("{} was renamed", self.old))
+        OwnCommand::Rename(self.old, self.new).as_fix_if(msg!(
+            "{} is called {} now",
+            self.old,
+            self.new
+        ))
     }
 
     /// Why this cannot be a rename: the names are equal, or something shows that they are two

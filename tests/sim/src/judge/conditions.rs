@@ -62,7 +62,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST is up again", are_reachable),
     ("all its hosts are up", is_fleet_whole),
     ("you have found the cause", are_all_outlets_on),
-    ("NAME was renamed", has_lost_its_name),
+    ("NAME is called NAME now", has_lost_its_name),
     // Where a guest is.
     ("it is running on both hosts", runs_twice),
     ("it is running only here", runs_on_another_host),
