@@ -74,7 +74,13 @@ impl Inventory {
             let mut steps = first.clone();
             steps.push((&self.host, vec![add.to_string()]));
             for domu in &job.domus {
-                let starter = partner.config(domu).map_or(&self.host, |_| &partner.host);
+                // The cancel takes back the config that the new host has got.
+                let is_for_partner = partner.has_lost_data_of(name) || self.config(domu).is_none();
+                let starter = if is_for_partner {
+                    &partner.host
+                } else {
+                    &self.host
+                };
                 steps.push((starter, vec![OwnCommand::Start(domu).to_string()]));
             }
             advice.extend(in_turn(condition, steps));
