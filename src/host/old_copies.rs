@@ -91,7 +91,9 @@ pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
 /// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
 pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
     let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
-    unfinished_move(&jobs, resource).is_some() && !exists(system, &presence_mark(resource))
+    let is_any_damaged = jobs.len() < disk_jobs::names(system).len();
+    let may_be_moving = is_any_damaged || unfinished_move(&jobs, resource).is_some();
+    may_be_moving && !exists(system, &presence_mark(resource))
 }
 
 /// The problem of a host that knows of its old copies only until it reboots.
