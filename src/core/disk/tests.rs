@@ -1,11 +1,11 @@
 //! Refusals on facts that the simulated hosts cannot show.
 
+use super::cancel_move::settle_old_host;
 use super::checks::{check_hosts, check_layout};
 use super::domus::check_can_part;
 use super::edit::FileText;
 use super::grow;
-use super::job::Relocation;
-use super::job::{DiskJob, NextStep};
+use super::job::{DiskJob, DiskWork, NextStep, Relocation};
 use super::new_replica::{await_resync, connect_tasks};
 use super::plan::only_disk_called;
 use super::relocate::drop_old_peer;
@@ -217,6 +217,24 @@ fn no_disk_is_taken_from_a_release_that_cannot_rehearse_that() {
     assert!(removal.take_from(&host, Vec::new(), true).is_err());
     host.can_rehearse = true;
     assert!(removal.take_from(&host, Vec::new(), true).is_ok());
+}
+
+#[test]
+fn no_move_is_cancelled_while_such_a_release_has_the_old_replica_up() {
+    let (mut job, mut survey) = (rebuild_on_beta(), pair());
+    let relocation = Relocation {
+        from: job.sites[0].clone(),
+        to: host("gamma").host,
+        is_cleanup: false,
+        accepts_old_data: true,
+    };
+    job.sites[0].host = relocation.to.clone();
+    job.work = DiskWork::Move(relocation.clone());
+    survey.hosts[0].in_kernel.names.insert("web".into());
+    survey.hosts[1].replicas.push(healthy("web", "alpha"));
+    let mut removal = Removal::new(Message::plain(""), &job.resource, 1);
+    let refusal = settle_old_host(&job, &relocation, &mut removal, &survey).unwrap_err();
+    assert!(refusal.what.english().contains("needs a newer xen-drbd"));
 }
 
 #[test]
