@@ -43,7 +43,6 @@ pub(super) fn run(
     let located = |domu| lost_peers::locate(domu, with_lost_peers.as_ref());
     let domus = Vec::from_iter(listed.into_iter().map(located));
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
-    let shows_all_domus = named.is_empty();
     let faults = table_faults(system, host_state, (!shows_all_domus).then_some(&named));
 
     // Collect the problems. Those of the whole host count only if no domU was named.
