@@ -151,8 +151,7 @@ impl<'a> DiskHosts<'a> {
 
     /// This step for each host with a disk of the job, but for those whose release lacks it.
     pub(super) fn tasks_for_current_hosts(&self, job: &DiskJob, step: &DiskStep) -> Vec<DiskTask> {
-        let sites = job.sites.iter().filter(|site| site.has_disks());
-        let hosts = sites.filter_map(|site| self.survey.find(&site.host));
+        let hosts = self.survey.answering(job.sites_with_disks());
         let current = hosts.filter(|host| host.can_rehearse);
         current
             .map(|host| (host.host.clone(), step.clone()))

@@ -95,7 +95,7 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
 }
 
 fn effect_on_quorum(job: &DiskJob, survey: &Survey) -> Message {
-    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
+    let hosts = survey.answering(&job.sites);
     let mut layouts = hosts.filter_map(|it| it.own_layout(&job.resource));
     if layouts.any(|it| it.quorum.is_some()) {
         return msg!(
@@ -299,7 +299,7 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
             size
         ));
     }
-    let mut good = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
+    let mut good = Vec::from_iter(survey.answering(&job.sites));
     good.retain(|host| host.replica(resource).is_some_and(|it| it.is_up_to_date()));
     context.out(msg!(
         "{} is UpToDate on {}.",
@@ -365,9 +365,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
     let mut notes = Vec::new();
     let is_set_up = missing_setup(job, survey).is_none() && !relocation.is_cleanup;
     for domu in without_config_on(to, job, survey) {
-        let mut staying = job
-            .staying_sites()
-            .filter_map(|site| survey.find(&site.host));
+        let mut staying = survey.answering(job.staying_sites());
         if is_set_up && staying.all(|host| disks_left_to_move(domu, to, host).is_empty()) {
             notes.push(msg!(
                 "Warning: {} has not got the config of {}, so it cannot take over yet.",
@@ -377,9 +375,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
         }
     }
     for domu in &job.domus {
-        let staying = job
-            .staying_sites()
-            .filter_map(|site| survey.find(&site.host));
+        let staying = survey.answering(job.staying_sites());
         let left = unique(staying.flat_map(|host| disks_left_to_move(domu, to, host)));
         if !left.is_empty() && !relocation.is_cleanup {
             notes.push(msg!(
@@ -428,7 +424,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
 }
 
 fn missing_setup(job: &DiskJob, survey: &Survey) -> Option<OwnCommand<'static>> {
-    let new = Vec::from_iter(job.new_sites().filter_map(|site| survey.find(&site.host)));
+    let new = Vec::from_iter(survey.answering(job.new_sites()));
     if survey.hosts.iter().any(|it| it.is_in_cluster) && new.iter().any(|it| !it.is_in_cluster) {
         return Some(OwnCommand::SetupCluster);
     }

@@ -234,7 +234,7 @@ impl JobOnHost<'_> {
         self.run("drbdmeta", &words)?;
         self.run("lvrename", &[&volume.group, &new.name, &volume.name])?;
         // A new replica gets every block, but two others may still differ.
-        if self.job.staying_sites().filter(|it| it.has_disks()).count() > 1 {
+        if self.job.source_sites().count() > 1 {
             return growing_disks::keep_debt(self.system, &self.job.resource, own_minor);
         }
         growing_disks::remove(self.system, &self.job.resource)

@@ -116,9 +116,7 @@ fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> C
         hosts.order(host, &order).map_err(failed)?;
     }
     // A former home has given up its configs, and stays the standby.
-    let staying = job
-        .staying_sites()
-        .filter_map(|it| hosts.survey.find(&it.host));
+    let staying = hosts.survey.answering(job.staying_sites());
     for host in staying.filter(|it| it.can_rehearse && job.leaving_site().is_some()) {
         hosts
             .order(&host.host, &DiskOrder::SendLists)

@@ -128,7 +128,7 @@ fn config_in_use<'a>(
     job: &DiskJob,
     survey: &'a Survey,
 ) -> Option<(&'a HostName, &'a String)> {
-    let hosts = job.staying_sites().filter_map(|it| survey.find(&it.host));
+    let hosts = survey.answering(job.staying_sites());
     let with_config = hosts.filter_map(|host: &HostDisks| {
         let records = host.domu(domu)?.records;
         Some((records.has_domain, &host.host, records.config.as_ref()?))

@@ -126,7 +126,7 @@ type ConfOption = (&'static str, &'static str, String);
 fn authentication(job: &DiskJob, survey: &Survey) -> Vec<ConfOption> {
     const ALGORITHM: &str = "cram-hmac-alg";
     const SECRET: &str = "shared-secret";
-    let hosts = Vec::from_iter(job.sites.iter().filter_map(|site| survey.find(&site.host)));
+    let hosts = Vec::from_iter(survey.answering(&job.sites));
     let options = |algorithm: Option<String>, secret: Option<String>| {
         let algorithm = algorithm.map(|it| ("net", ALGORITHM, format!("\"{it}\"")));
         let secret = secret.map(|it| ("net", SECRET, format!("\"{it}\"")));

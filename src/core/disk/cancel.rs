@@ -133,7 +133,7 @@ fn has_only_old_volumes(job: &DiskJob, relocation: &Relocation, survey: &Survey)
         survey.counts_as_dead(&site.host)
             || replica.is_some_and(|it| it.has_lost_its_data() && it.role != Role::Primary)
     };
-    let mut targets = job.new_sites().filter_map(|it| survey.find(&it.host));
+    let mut targets = survey.answering(job.new_sites());
     let old = survey.find(&relocation.from.host);
     !relocation.is_cleanup
         && old.is_some_and(|it| it.own_layout(resource).is_none())
@@ -177,7 +177,7 @@ fn take_out_source(
 }
 
 fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
-    let mut hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
+    let mut hosts = survey.answering(&job.sites);
     // From then on a domU may use it, also on a host that is not seen.
     if hosts.any(|host| has_final_conf(job, host)) {
         for site in &job.sites {
@@ -233,7 +233,7 @@ fn may_be_filled(job: &DiskJob, host: &HostDisks) -> bool {
 
 /// The metadata of an extended volume is not at its end until DRBD has grown too.
 fn check_has_not_grown(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let host = survey.host(&site.host)?;
         let name = VolumeName::of_path(&site.volumes[0].disk);
         let volume = name.and_then(|name| host.volume(&name));

@@ -28,7 +28,7 @@ pub(super) fn take_back_move(
     // A staying host changes nothing before the old one has left.
     let is_untouched = old.is_some_and(|it| it.own_layout(resource).is_some())
         && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
-    let mut sources = job.staying_sites().filter(|it| it.has_disks());
+    let mut sources = job.source_sites();
     if !sources.all(|it| survey.counts_as_dead(&it.host)) {
         check_living_hosts_answer(job, survey)?;
     } else if !is_untouched {
@@ -84,7 +84,7 @@ fn settle_homes(
     if !removal.loose_ends.is_empty() {
         survey.check_domus_are_at_rest(job)?;
     }
-    for host in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
+    for host in survey.answering(job.staying_sites()) {
         // The move may have made it so.
         for domu in job.domus.iter().filter(|it| {
             host.domu(it)

@@ -36,11 +36,7 @@ pub(super) fn check_layout(layout: &ResourceLayout, survey: &Survey) -> Result<(
         )
         .into());
     }
-    for host in layout
-        .sites
-        .iter()
-        .filter_map(|site| survey.find(&site.host))
-    {
+    for host in survey.answering(&layout.sites) {
         if host
             .own_layout(name)
             .is_some_and(|own| own.sites != layout.sites)
@@ -60,7 +56,7 @@ pub(super) fn check_layout(layout: &ResourceLayout, survey: &Survey) -> Result<(
 
 /// Checks that the hosts could connect in the end.
 pub(super) fn check_hosts(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
-    for host in job.sites.iter().filter_map(|site| survey.find(&site.host)) {
+    for host in survey.answering(&job.sites) {
         if host.version.is_none() {
             return Err(msg!(
                 "{} needs DRBD 8.4, or DRBD 9 without the mode for 8.4.",
@@ -161,7 +157,7 @@ pub(crate) fn check_can_go_on(job: &DiskJob, survey: &Survey) -> Result<(), Note
 
 pub(crate) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
     let resource = &job.resource;
-    let hosts = job.sites.iter().filter_map(|it| survey.find(&it.host));
+    let hosts = survey.answering(&job.sites);
     let mut peers = hosts
         .filter_map(|it| it.replica(resource))
         .flat_map(|it| &it.peers);

@@ -191,7 +191,7 @@ pub(super) fn rest_of_home_tasks(
 /// Gives the host of a new replica the domUs whose last disk that is. It may have no keys yet.
 pub(super) fn briefing(job: &DiskJob, survey: &Survey) -> Option<NextStep> {
     let target = survey.find(&job.new_sites().find(|site| site.has_disks())?.host)?;
-    let staying = Vec::from_iter(job.staying_sites().filter_map(|it| survey.find(&it.host)));
+    let staying = Vec::from_iter(survey.answering(job.staying_sites()));
     let mut tasks = Vec::new();
     for domu in &job.domus {
         let hosts = staying.iter();
@@ -310,7 +310,7 @@ fn disks_left_on<'a>(
     survey: &'a Survey,
 ) -> Vec<&'a ResourceName> {
     let mut names = Vec::new();
-    for staying in job.staying_sites().filter_map(|it| survey.find(&it.host)) {
+    for staying in survey.answering(job.staying_sites()) {
         for name in staying.resources_of(domu) {
             let mut views = survey.find(host).into_iter().chain([staying]);
             let has_it = |it: &HostDisks| it.own_layout(name).is_some_and(|it| it.has_host(host));

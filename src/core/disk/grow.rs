@@ -82,7 +82,7 @@ pub(super) fn check_new_job(job: &DiskJob, size: Size, survey: &Survey) -> Resul
 /// DRBD takes all of its smallest volume, and never gives it back.
 fn check_gets_no_more(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
     let mut smallest = Size(u64::MAX);
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let growing = GrowingVolume::find(site, survey)?;
         // Volumes that were extended by hand are rounded generously.
         if growing.volume.size <= growing.size_for(Size(size.0 + size.0 / 10))? {
@@ -108,7 +108,7 @@ fn check_gets_no_more(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), 
 }
 
 fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(&job.resource)?;
         let are_peers_at_rest = replica
@@ -152,7 +152,7 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
     }
     let resync = await_resync(job, &job.sites, survey)?;
     let has_grown = |site: &Site| survey.device_size([site], site.volumes[0].number) >= Some(size);
-    let mut with_disks = job.sites.iter().filter(|site| site.has_disks());
+    let mut with_disks = job.sites_with_disks();
     if resync != NextStep::Done || with_disks.all(has_grown) {
         return Ok(resync);
     }
@@ -179,7 +179,7 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
 /// What is left to zero. `None`: a host does not show that DRBD keeps off its added space.
 fn zero_tasks(job: &DiskJob, survey: &Survey) -> Option<Vec<DiskTask>> {
     let mut tasks = Vec::new();
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let GrowingVolume { host, volume } = GrowingVolume::find(site, survey).ok()?;
         let fills = fills_of(&volume.name, None, host.added_space(job)?, ZERO_BYTES);
         let left = fills_after(host.last_fills.get(&job.id), fills);
@@ -190,7 +190,7 @@ fn zero_tasks(job: &DiskJob, survey: &Survey) -> Option<Vec<DiskTask>> {
 
 /// Checks that LVM can extend each volume, and that a thin pool can take what DRBD will write.
 pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let growing = GrowingVolume::find(site, survey)?;
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
         if volume.has_snapshot && volume.size < wanted {
@@ -218,7 +218,7 @@ pub(super) fn extend_tasks(
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
     let mut tasks = Vec::new();
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let growing = GrowingVolume::find(site, survey)?;
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
         if volume.size >= wanted {
@@ -244,7 +244,7 @@ pub(super) fn extend_tasks(
 /// metadata by themselves.
 fn attach_tasks(job: &DiskJob, size: Size, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
     let mut tasks = Vec::new();
-    for site in job.sites.iter().filter(|site| site.has_disks()) {
+    for site in job.sites_with_disks() {
         let GrowingVolume { host, volume } = GrowingVolume::find(site, survey)?;
         let is_extended = volume.size > size || host.owed_verifies.contains(&job.resource);
         if is_extended && !host.has_all_disks_attached(&job.resource) {
@@ -287,11 +287,11 @@ impl<'a> GrowingVolume<'a> {
 /// Only the host that has attached the disk knows of the debt. If its replica goes, two others would
 /// remain that have never been compared. An old copy can no longer take part in that.
 pub(super) fn check_keeps_owed_verify(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
-    if job.is_cleanup() || job.staying_sites().filter(|it| it.has_disks()).count() < 2 {
+    if job.is_cleanup() || job.source_sites().count() < 2 {
         return Ok(());
     }
     let replaced = job.new_sites().chain(job.leaving_site());
-    for host in replaced.filter_map(|site| survey.find(&site.host)) {
+    for host in survey.answering(replaced) {
         if host.owed_verifies.contains(&job.resource) && host.has_all_disks_attached(&job.resource)
         {
             let what = msg!("{}: {}", host.host, verify_is_owed(&job.resource));

@@ -237,6 +237,16 @@ impl DiskJob {
         self.sites.iter().filter(|site| !self.is_new(site))
     }
 
+    /// Without the tiebreakers.
+    pub(crate) fn sites_with_disks(&self) -> impl Iterator<Item = &Site> {
+        self.sites.iter().filter(|site| site.has_disks())
+    }
+
+    /// The staying sites that have the data.
+    pub(crate) fn source_sites(&self) -> impl Iterator<Item = &Site> {
+        self.staying_sites().filter(|site| site.has_disks())
+    }
+
     /// Whether nothing is left to do of this other job on the same disk.
     pub(crate) fn supersedes(&self, other: &DiskJob) -> bool {
         let is_leaving = |site: &Site| self.leaving_site().is_some_and(|it| it.host == site.host);

@@ -109,7 +109,7 @@ fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> 
     }
     let mut size = survey.device_size(job.staying_sites(), volume);
     // An unfinished growing may hold the device at its size. `drbdadm adjust` ends that.
-    for site in job.staying_sites().filter(|site| site.has_disks()) {
+    for site in job.source_sites() {
         if let Some(host) = survey.find(&site.host)
             && host.in_kernel.size_limit(&job.resource).is_some()
         {
@@ -257,7 +257,7 @@ pub(super) fn has_final_conf(job: &DiskJob, host: &HostDisks) -> bool {
 }
 
 pub(super) fn demotions(job: &DiskJob, survey: &Survey) -> Vec<DiskTask> {
-    let hosts = job.sites.iter().filter_map(|site| survey.find(&site.host));
+    let hosts = survey.answering(&job.sites);
     let promoted = hosts.filter(|host| host.left_promoted.contains(&job.resource));
     promoted
         .map(|host| (host.host.clone(), DiskStep::Demote))

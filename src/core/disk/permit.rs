@@ -85,7 +85,7 @@ pub(super) fn has_given_up(job: &DiskJob, host: &HostName, survey: &Survey) -> b
     let is_back = survey
         .find(host)
         .is_some_and(|it| it.own_layout(&job.resource).is_some());
-    let mut staying = job.staying_sites().filter_map(|it| survey.find(&it.host));
+    let mut staying = survey.answering(job.staying_sites());
     staying.any(|it| {
         let layout = it.own_layout(&job.resource);
         // While drbd.conf names a host that is back, the two can connect again.

@@ -286,7 +286,7 @@ impl<'a> DiskPlanner<'a> {
                 .cloned();
         }
         // It has left DRBD, by that move or by hand, and may still have the files of the domUs.
-        let mut keepers = disk.sites.iter().filter_map(|it| survey.find(&it.host));
+        let mut keepers = survey.answering(&disk.sites);
         let record = keepers.find_map(|it| it.former_replica(&disk.name, host))?;
         let mut stale = former.jobs.iter();
         let stale = stale.find(|job| job.resource == disk.name && survey.is_stale(job, former));
@@ -390,7 +390,7 @@ impl<'a> DiskPlanner<'a> {
         let survey = self.survey;
         let typed = to.and_then(|to| disk.site(to));
         let Some(old) = self.old_copy(disk, from) else {
-            let mut keepers = disk.sites.iter().filter_map(|it| survey.find(&it.host));
+            let mut keepers = survey.answering(&disk.sites);
             let has_moved = keepers.any(|it| it.former_replica(&disk.name, from).is_some());
             match typed {
                 Some(to) if !disk.has_host(from) => {

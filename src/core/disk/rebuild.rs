@@ -87,7 +87,7 @@ pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -
 /// The staying hosts whose data may be the newest, or else those whose data is whole but outdated.
 fn best_sources<'a>(job: &DiskJob, survey: &'a Survey) -> Vec<&'a HostDisks> {
     let hosts_where = |is_good: fn(&Replica) -> bool| {
-        let hosts = job.staying_sites().filter_map(|it| survey.find(&it.host));
+        let hosts = survey.answering(job.staying_sites());
         Vec::from_iter(hosts.filter(|it| it.replica(&job.resource).is_some_and(is_good)))
     };
     let newest = hosts_where(Replica::may_be_newest);

@@ -300,7 +300,7 @@ fn check_can_leave(
 /// How the domU that runs on `from` gets off the replica there.
 fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Advice> {
     let host = survey.find(from)?;
-    let to = &job.staying_sites().find(|site| site.has_disks())?.host;
+    let to = &job.source_sites().next()?.host;
     for domu in &job.domus {
         if !host.domu(domu)?.records.has_domain {
             continue;
@@ -354,11 +354,8 @@ pub(super) fn check_has_moved(
 }
 
 fn has_a_host_switched(job: &DiskJob, survey: &Survey) -> bool {
-    job.staying_sites().any(|site| {
-        survey
-            .find(&site.host)
-            .is_some_and(|host| has_final_conf(job, host))
-    })
+    let mut staying = survey.answering(job.staying_sites());
+    staying.any(|host| has_final_conf(job, host))
 }
 
 /// Checks that the old host answers, or that the job can do without it.

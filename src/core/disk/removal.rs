@@ -187,7 +187,7 @@ pub(super) fn check_is_unused(
     sites: &[Site],
     survey: &Survey,
 ) -> Result<(), Note> {
-    let hosts = Vec::from_iter(sites.iter().filter_map(|site| survey.find(&site.host)));
+    let hosts = Vec::from_iter(survey.answering(sites));
     for host in &hosts {
         let is_primary = host
             .replica(name)

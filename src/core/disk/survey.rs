@@ -430,6 +430,16 @@ impl Survey {
         self.hosts.iter().find(|it| it.host.same_host(host))
     }
 
+    /// The hosts of these sites, without those that have not answered.
+    pub(crate) fn answering<'s>(
+        &self,
+        sites: impl IntoIterator<Item = &'s Site>,
+    ) -> impl Iterator<Item = &HostDisks> {
+        sites
+            .into_iter()
+            .filter_map(move |site| self.find(&site.host))
+    }
+
     /// A host that is needed.
     pub(crate) fn host(&self, host: &HostName) -> Result<&HostDisks, Note> {
         self.find(host).ok_or_else(|| {
@@ -518,7 +528,7 @@ impl Survey {
 
     /// As a host that keeps its replica knows them.
     pub(crate) fn former_replicas(&self, job: &DiskJob) -> Vec<FormerReplica> {
-        let host = job.staying_sites().find_map(|site| self.find(&site.host));
+        let host = self.answering(job.staying_sites()).next();
         let all = host.into_iter().flat_map(|host| &host.former_replicas);
         all.filter(|it| it.resource == job.resource)
             .cloned()
@@ -527,7 +537,7 @@ impl Survey {
 
     /// The configs on the hosts of a disk that use it.
     pub(crate) fn configs_on(&self, layout: &ResourceLayout) -> Vec<&ConfigSummary> {
-        let hosts = layout.sites.iter().filter_map(|site| self.find(&site.host));
+        let hosts = self.answering(&layout.sites);
         let configs = hosts.flat_map(|host| &host.configs);
         configs
             .filter(|config| config.all_resources().any(|name| *name == layout.name))
@@ -537,7 +547,7 @@ impl Survey {
     /// A host may know a domU only from the list of its home.
     pub(crate) fn domus_on(&self, layout: &ResourceLayout) -> Vec<DomuName> {
         let mut domus = Vec::from_iter(self.configs_on(layout).iter().map(|it| it.domu.clone()));
-        let hosts = layout.sites.iter().filter_map(|site| self.find(&site.host));
+        let hosts = self.answering(&layout.sites);
         for (domu, records) in hosts.flat_map(|host| &host.domus).flatten() {
             let mut listed = records
                 .in_lists
@@ -571,7 +581,7 @@ impl Survey {
     /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.
     pub(crate) fn is_in_use(&self, job: &DiskJob) -> bool {
         job.domus.iter().any(|domu| {
-            let mut hosts = Vec::from_iter(job.sites.iter().filter_map(|it| self.find(&it.host)));
+            let mut hosts = Vec::from_iter(self.answering(&job.sites));
             hosts.retain(|host| host.configs.iter().any(|it| it.domu == *domu));
             prefer(&mut hosts, |host| host.kept_domus.contains(domu));
             let mut configs = hosts.iter().flat_map(|host| &host.configs);
@@ -644,7 +654,7 @@ impl Survey {
 
     /// Whether each host knows the steps for that, and finds its volume in sysfs.
     pub(crate) fn can_zero_added_space(&self, job: &DiskJob) -> bool {
-        job.sites.iter().filter(|it| it.has_disks()).all(|site| {
+        job.sites_with_disks().all(|site| {
             self.find(&site.host).is_some_and(|host| {
                 host.added_spaces.is_some() && host.sector_sizes.contains_key(&site.volumes[0].disk)
             })
@@ -653,19 +663,18 @@ impl Survey {
 
     /// Whether the replicas have to be compared before this growing is done.
     pub(crate) fn owes_verify(&self, job: &DiskJob) -> bool {
-        let mut hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        let mut hosts = self.answering(&job.sites);
         hosts.any(|host| host.owed_verifies.contains(&job.resource))
     }
 
     pub(crate) fn is_verifying(&self, job: &DiskJob) -> bool {
-        let mut hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        let mut hosts = self.answering(&job.sites);
         hosts.any(|host| host.is_verifying(&job.resource))
     }
 
     /// They differ after DRBD has connected anew. `None`: a host sees none, or no host tells.
     pub(crate) fn connections(&self, job: &DiskJob) -> Option<BTreeSet<String>> {
-        let sites = job.sites.iter().filter(|site| site.has_disks());
-        let hosts = sites.filter_map(|site| self.find(&site.host));
+        let hosts = self.answering(job.sites_with_disks());
         let of_hosts = Vec::from_iter(hosts.filter_map(|it| it.connections.get(&job.id)));
         if of_hosts.is_empty() || of_hosts.iter().any(|it| it.is_empty()) {
             return None;
@@ -675,7 +684,7 @@ impl Survey {
 
     /// The site of the Primary, or else the first with a disk.
     pub(crate) fn leading_site<'a>(&self, job: &'a DiskJob) -> Option<&'a Site> {
-        let mut sites = Vec::from_iter(job.sites.iter().filter(|site| site.has_disks()));
+        let mut sites = Vec::from_iter(job.sites_with_disks());
         prefer(&mut sites, |site| {
             let replica = self
                 .find(&site.host)
@@ -687,7 +696,7 @@ impl Survey {
 
     /// Whether an earlier growing of the disk may have been through a boot that no host has noted.
     pub(crate) fn has_unwatched_growing(&self, job: &DiskJob) -> bool {
-        let hosts = job.sites.iter().filter_map(|site| self.find(&site.host));
+        let hosts = self.answering(&job.sites);
         let mut saved = hosts.flat_map(|host| &host.jobs);
         saved.any(|it| it.name() == job.name() && !it.is_watched)
     }

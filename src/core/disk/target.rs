@@ -21,7 +21,7 @@ pub(super) fn choose_host<'a>(
     if can_go_on_with_two(layout, from, survey) {
         return Ok(None);
     }
-    let present = Vec::from_iter(layout.sites.iter().filter_map(|it| survey.find(&it.host)));
+    let present = Vec::from_iter(survey.answering(&layout.sites));
     let mut hosts = Vec::from_iter(&survey.hosts);
     hosts.retain(|host| {
         !layout.has_host(&host.host)
@@ -144,7 +144,7 @@ fn is_named_by_minor(layout: &ResourceLayout, from: &Site, survey: &Survey) -> b
     let volumes = layout.sites.iter().flat_map(|site| &site.volumes);
     let devices = Vec::from_iter(volumes.map(|it| format!("/dev/drbd{}", it.minor)));
     let domus = survey.domus_on(layout);
-    for host in layout.sites.iter().filter_map(|it| survey.find(&it.host)) {
+    for host in survey.answering(&layout.sites) {
         let mut targets = Vec::from_iter(&host.paths_in_use);
         for domu in &domus {
             match host.domu(domu) {
