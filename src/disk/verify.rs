@@ -5,6 +5,7 @@ use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
 use crate::core::disk::checks::check_nothing_differs;
+use crate::core::disk::grow::are_peers_at_rest;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
 use crate::core::drbd::layout::Site;
@@ -98,12 +99,8 @@ fn compare_replicas(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<(
     // DRBD ends a verify without a trace when it loses a connection, and may soon have a new one.
     let host = hosts.survey.host(&site.host).map_err(as_failure)?;
     let replica = host.running_replica(resource).map_err(as_failure)?;
-    let are_in_sync = replica
-        .peers
-        .iter()
-        .all(|it| it.is_client() || it.is_in_sync());
     let has_kept_connections = hosts.survey.connections(job) == Some(connections);
-    if are_in_sync && replica.is_up_to_date() && has_kept_connections {
+    if are_peers_at_rest(replica) && replica.is_up_to_date() && has_kept_connections {
         return Ok(());
     }
     Err(failed(msg!(

@@ -7,7 +7,7 @@ use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
 use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
-use super::survey::{HostDisks, Survey};
+use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::Role;
 use crate::core::drbd::layout::Site;
 use crate::core::storage::lvm::VolumeName;
@@ -163,14 +163,10 @@ fn take_out_source(
     let Some(host) = survey.find(&site.host) else {
         return Ok(());
     };
-    if host
-        .replica(&job.resource)
-        .is_some_and(|it| it.role == Role::Primary)
-    {
+    if host.is_primary(&job.resource) {
         return Err(msg!("{} is in use on {}.", job.resource, host.host).into());
     }
-    let volumes = site.volumes.iter();
-    let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+    let mut volumes = volume_names(site);
     volumes.retain(|it| host.group(&it.group).is_ok() && host.volume(it).is_some());
     let is_defined = true;
     removal.take_from(host, volumes, is_defined)
@@ -180,11 +176,7 @@ fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Resul
     let mut hosts = survey.answering(&job.sites);
     // From then on a domU may use it, also on a host that is not seen.
     if hosts.any(|host| has_final_conf(job, host)) {
-        for site in &job.sites {
-            if !survey.counts_as_dead(&site.host) {
-                survey.host(&site.host)?;
-            }
-        }
+        survey.check_answer_unless_dead(&job.sites)?;
         let mut sites = job.sites.clone();
         sites.retain(|site| !has_cancelled(job, &site.host, survey));
         check_is_unused(&job.resource, &sites, survey)?;
@@ -214,8 +206,7 @@ fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> R
             }
             removal.loose_ends.extend(unbriefing(job, host));
         }
-        let volumes = site.volumes.iter();
-        let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+        let mut volumes = volume_names(site);
         volumes.retain(|name| host.volume(name).is_some_and(|it| it.was_made_by(job.id)));
         removal.take_from(host, volumes, has_final_conf(job, host))?;
     }

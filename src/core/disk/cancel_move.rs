@@ -8,9 +8,8 @@ use super::permit::has_given_up;
 use super::rebuild::rebuild_after_cancel;
 use super::relocate::permit;
 use super::removal::Removal;
-use super::survey::Survey;
+use super::survey::{Survey, volume_names};
 use crate::core::drbd::layout::Site;
-use crate::core::storage::lvm::VolumeName;
 use crate::core::stored::notes;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -121,7 +120,7 @@ pub(super) fn settle_old_host(
         Ok(permit) if old.can_rehearse => {
             removal.loose_ends.push((from.clone(), permit.leave(None)))
         }
-        Ok(_) if old.in_kernel.names.contains(resource.as_str()) => {
+        Ok(_) if old.has_in_kernel(resource) => {
             return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
         }
         Ok(_) => {}
@@ -180,9 +179,8 @@ pub(super) fn leave_volumes(
     let Some(there) = survey.find(&site.host) else {
         return Ok(());
     };
-    let volumes = site.volumes.iter();
-    let mut names = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
-    names.retain(|name| there.can_leave_behind(name, job.id) && !there.is_below_drbd(name));
+    let mut names = volume_names(site);
+    names.retain(|name| there.can_leave_behind(name, job.id));
     let is_defined = false;
     removal.take_from(there, names, is_defined)
 }

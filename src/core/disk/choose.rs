@@ -2,7 +2,7 @@
 //! resources that exist, and asks for an option where those leave a doubt.
 
 use super::job::DiskJob;
-use super::survey::{HostDisks, Survey, UsedByDrbd};
+use super::survey::{HostDisks, Survey, UsedByDrbd, volume_names};
 use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
@@ -62,11 +62,7 @@ impl Choices {
                 return Some(format!("--address {host}={address}"));
             }
             let typed = self.typed_group(host).filter(|_| job.is_new(site));
-            for volume in site
-                .volumes
-                .iter()
-                .filter_map(|it| VolumeName::of_path(&it.disk))
-            {
+            for volume in volume_names(site) {
                 if typed.is_some_and(|it| *it != volume.group) {
                     return Some(format!("--vg {host}={}", volume.group));
                 }

@@ -12,8 +12,8 @@ use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::new_replica::{await_resync, check_adjust, demotions, fills_after, fills_of};
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
-use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::drbd::{DrbdVersion, Replica};
 use crate::core::snapshot::verify_is_owed;
 use crate::core::storage::lvm::LvmVolume;
 use crate::core::words::advice::{Advice, Note};
@@ -111,19 +111,21 @@ fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
     for site in job.sites_with_disks() {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(&job.resource)?;
-        let are_peers_at_rest = replica
-            .peers
-            .iter()
-            .all(|peer| peer.is_client() || peer.is_in_sync());
         if !(replica.is_connected()
             && replica.is_up_to_date()
-            && are_peers_at_rest
+            && are_peers_at_rest(replica)
             && replica.suspended.is_empty())
         {
             return Err(host.state_as_obstacle(&job.resource));
         }
     }
     survey.check_domus_are_at_rest(job)
+}
+
+/// Whether all peers with a disk are in sync, without a resync or a verify.
+pub(crate) fn are_peers_at_rest(replica: &Replica) -> bool {
+    let mut peers = replica.peers.iter();
+    peers.all(|peer| peer.is_client() || peer.is_in_sync())
 }
 
 pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {

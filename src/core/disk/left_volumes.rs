@@ -2,7 +2,7 @@
 //! whole copy of a disk.
 
 use super::permit::{DiskCopy, may_give_up};
-use super::survey::{HostDisks, Survey};
+use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::words::command::OwnCommand;
@@ -64,7 +64,7 @@ impl LeftVolumes {
         let (jobs, id) = (survey.jobs(), volume.abandoning_job());
         let original = volume.name.before_it_was_left();
         let was_here =
-            |site: &Site| site.host == host.host && names_of(site).any(|it| it == original);
+            |site: &Site| site.host == host.host && volume_names(site).contains(&original);
         let is_moving = jobs.iter().any(|job| {
             job.leaving_site().is_some_and(was_here)
                 || (job.new_sites().any(was_here)
@@ -139,15 +139,10 @@ impl LeftVolumes {
     }
 }
 
-fn names_of(site: &Site) -> impl Iterator<Item = VolumeName> {
-    let volumes = site.volumes.iter();
-    volumes.filter_map(|it| VolumeName::of_path(&it.disk))
-}
-
 /// A replica keeps the name of its volume when it moves. If no such disk is seen, it may be on
 /// hosts that do not answer.
 fn origins_of<'a>(name: &VolumeName, host: &'a HostDisks, survey: &'a Survey) -> Vec<Origin<'a>> {
-    let has_volume = |site: &Site| names_of(site).any(|it| it.name == name.name);
+    let has_volume = |site: &Site| volume_names(site).iter().any(|it| it.name == name.name);
     let mut disks = survey.disks();
     disks.retain(|disk| disk.sites.iter().any(has_volume));
     if !disks.is_empty() {

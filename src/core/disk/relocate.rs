@@ -124,8 +124,7 @@ fn leave_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
     let removal = changes.find(|(host, _)| host == work.from);
     let removal = removal.map(|(_, change)| change.clone());
     let old = work.survey.find(work.from);
-    let is_in_kernel =
-        old.is_some_and(|it| it.in_kernel.names.contains(work.job.resource.as_str()));
+    let is_in_kernel = old.is_some_and(|it| it.has_in_kernel(&work.job.resource));
     if removal.is_none() && !is_in_kernel {
         return Ok(NextStep::Done);
     }
@@ -191,7 +190,7 @@ fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
     if let Some(host) = work.survey.find(work.from) {
         for configured in &work.relocation.from.volumes {
             let name = volume_below(configured, &host.host)?;
-            if host.can_leave_behind(&name, work.job.id) && !host.is_below_drbd(&name) {
+            if host.can_leave_behind(&name, work.job.id) {
                 tasks.push((host.host.clone(), DiskStep::LeaveBehind(name)));
             }
         }
@@ -267,8 +266,7 @@ fn check_can_leave(
         );
         Note::new(what, advice_to_free(job, from, survey))
     };
-    let leaving = survey.find(from).and_then(|host| host.replica(resource));
-    if leaving.is_some_and(|it| it.role == Role::Primary) {
+    if survey.find(from).is_some_and(|it| it.is_primary(resource)) {
         return Err(in_use());
     }
     // A source that has booted without its peer is only Consistent, and stays so if that peer is
@@ -335,7 +333,7 @@ pub(super) fn check_has_moved(
     let mut advice = Vec::new();
     if survey
         .find(from)
-        .is_some_and(|it| it.in_kernel.names.contains(resource.as_str()))
+        .is_some_and(|it| it.has_in_kernel(resource))
     {
         advice.push(
             Advice::If(

@@ -5,8 +5,7 @@ use super::checks::{check_layout, unfinished};
 use super::edit::FileChange;
 use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
 use super::plan::unreachable;
-use super::survey::{HostDisks, Survey};
-use crate::core::drbd::Role;
+use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
@@ -77,7 +76,7 @@ impl Removal {
         let resource = &self.job.resource;
         let layout = host.own_layout(resource).filter(|_| is_defined);
         let mut steps = Vec::new();
-        if is_defined && host.in_kernel.names.contains(resource.as_str()) {
+        if is_defined && host.has_in_kernel(resource) {
             steps.push(DiskStep::Leave(None));
         } else if let Some(open) = volumes
             .iter()
@@ -126,11 +125,9 @@ impl Removal {
 
 /// The plan of `disk remove`. `run` is a random number.
 pub(crate) fn plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> CommandResult<Removal> {
-    for site in &disk.sites {
-        if !survey.counts_as_dead(&site.host) {
-            survey.host(&site.host).map_err(unreachable)?;
-        }
-    }
+    survey
+        .check_answer_unless_dead(&disk.sites)
+        .map_err(unreachable)?;
     checked_plan(disk, survey, run).map_err(|why| Failure::of_note(Exit::Refused, why))
 }
 
@@ -166,8 +163,7 @@ fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Remo
             continue;
         };
         let is_defined = host.own_layout(name).is_some();
-        let volumes = site.volumes.iter();
-        let mut volumes = Vec::from_iter(volumes.filter_map(|it| VolumeName::of_path(&it.disk)));
+        let mut volumes = volume_names(site);
         volumes.retain(|it| is_defined && host.volume(it).is_some());
         removal.take_from(host, volumes, is_defined)?;
     }
@@ -189,10 +185,7 @@ pub(super) fn check_is_unused(
 ) -> Result<(), Note> {
     let hosts = Vec::from_iter(survey.answering(sites));
     for host in &hosts {
-        let is_primary = host
-            .replica(name)
-            .is_some_and(|it| it.role == Role::Primary);
-        if is_primary && !host.left_promoted.contains(name) {
+        if host.is_primary(name) && !host.left_promoted.contains(name) {
             return Err(msg!("{} is in use on {}.", name, host.host).into());
         }
         let last = host

@@ -245,6 +245,16 @@ impl HostDisks {
             .ok_or_else(|| self.state_as_obstacle(resource))
     }
 
+    pub(crate) fn is_primary(&self, resource: &ResourceName) -> bool {
+        self.replica(resource)
+            .is_some_and(|it| it.role == Role::Primary)
+    }
+
+    /// Whether `drbdsetup show` names the resource.
+    pub(crate) fn has_in_kernel(&self, resource: &ResourceName) -> bool {
+        self.in_kernel.names.contains(resource.as_str())
+    }
+
     pub(crate) fn has_all_disks_attached(&self, resource: &ResourceName) -> bool {
         self.replica(resource).is_some_and(|replica| {
             !replica.volumes.is_empty()
@@ -323,6 +333,7 @@ impl HostDisks {
         self.group(&name.group).is_ok()
             && self.volume(&name.left_behind(job_id)).is_none()
             && self.volume(name).is_some_and(|it| !it.is_open)
+            && !self.is_below_drbd(name)
     }
 
     /// Whether drbd.conf puts a resource on the volume.
@@ -465,6 +476,13 @@ impl Survey {
             .is_some_and(|missing| missing.is_silent)
             && !self.hosts.iter().any(is_connected)
             && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
+    }
+
+    pub(super) fn check_answer_unless_dead(&self, sites: &[Site]) -> Result<(), Note> {
+        for site in sites.iter().filter(|it| !self.counts_as_dead(&it.host)) {
+            self.host(&site.host)?;
+        }
+        Ok(())
     }
 
     /// The sites that the job needs. A move needs all: a dead one would come back with the old
@@ -686,10 +704,8 @@ impl Survey {
     pub(crate) fn leading_site<'a>(&self, job: &'a DiskJob) -> Option<&'a Site> {
         let mut sites = Vec::from_iter(job.sites_with_disks());
         prefer(&mut sites, |site| {
-            let replica = self
-                .find(&site.host)
-                .and_then(|it| it.replica(&job.resource));
-            replica.is_some_and(|it| it.role == Role::Primary)
+            self.find(&site.host)
+                .is_some_and(|it| it.is_primary(&job.resource))
         });
         sites.first().copied()
     }
@@ -747,6 +763,14 @@ pub(crate) fn busy_domu(domu: &DomuName, host: &HostName) -> Message {
 
 pub(super) fn volume_below(volume: &ConfiguredVolume, host: &HostName) -> Result<VolumeName, Note> {
     VolumeName::of_path(&volume.disk).ok_or_else(|| not_on_lvm(volume, host))
+}
+
+/// The logical volumes of a site. A disk that is none is left out.
+pub(super) fn volume_names(site: &Site) -> Vec<VolumeName> {
+    let volumes = site.volumes.iter();
+    volumes
+        .filter_map(|it| VolumeName::of_path(&it.disk))
+        .collect()
 }
 
 pub(super) fn not_on_lvm(volume: &ConfiguredVolume, host: &HostName) -> Note {
