@@ -62,8 +62,7 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
 
 /// A volume has no time of its last change, but the kernel counts its writes since the boot.
 fn version_of(system: &dyn System, volume: &LvmVolume) -> Option<String> {
-    let boot = system.read(Path::new(BOOT_ID)).ok()?;
-    let boot = String::from_utf8_lossy(&boot);
+    let boot = system.read_text(BOOT_ID).ok()?;
     let written = written_sectors(system, &volume.name.path())?;
     Some(format!(
         "{} {} {written}",

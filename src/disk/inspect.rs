@@ -190,10 +190,8 @@ fn device_sizes(system: &dyn System, minors: &BTreeSet<u32>) -> BTreeMap<u32, Si
 }
 
 pub(super) fn device_size(system: &dyn System, minor: &str) -> Option<Size> {
-    let text = system
-        .read(Path::new(&format!("/sys/class/block/drbd{minor}/size")))
-        .ok()?;
-    let sectors: u64 = String::from_utf8_lossy(&text).trim().parse().ok()?;
+    let text = system.read_text_or_empty(&format!("/sys/class/block/drbd{minor}/size"));
+    let sectors: u64 = text.trim().parse().ok()?;
     (sectors > 0).then_some(Size(sectors * 512))
 }
 

@@ -12,7 +12,7 @@ use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, join, unique};
+use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::core::words::size::{MIB, Size};
 use crate::host::context::Context;
 use crate::msg;
@@ -364,9 +364,12 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
     let to = &job.site(&relocation.to).unwrap_or(&job.sites[0]).host;
     let mut notes = Vec::new();
     let is_set_up = missing_setup(job, survey).is_none() && !relocation.is_cleanup;
+    let disks_left = |domu: &DomuName| {
+        let staying = survey.answering(job.staying_sites());
+        unique(staying.flat_map(|host| disks_left_to_move(domu, to, host)))
+    };
     for domu in without_config_on(to, job, survey) {
-        let mut staying = survey.answering(job.staying_sites());
-        if is_set_up && staying.all(|host| disks_left_to_move(domu, to, host).is_empty()) {
+        if is_set_up && disks_left(domu).is_empty() {
             notes.push(msg!(
                 "Warning: {} has not got the config of {}, so it cannot take over yet.",
                 to,
@@ -375,8 +378,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
         }
     }
     for domu in &job.domus {
-        let staying = survey.answering(job.staying_sites());
-        let left = unique(staying.flat_map(|host| disks_left_to_move(domu, to, host)));
+        let left = disks_left(domu);
         if !left.is_empty() && !relocation.is_cleanup {
             notes.push(msg!(
                 "{} can run on neither {} nor {} until these have moved too: {}",

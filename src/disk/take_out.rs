@@ -28,7 +28,7 @@ pub(super) fn cancel(
     };
     let removals = cancel::plan(is_meant, survey)
         .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
-    if let Some(name) = name.filter(|_| removals.is_empty())
+    if let Some(name) = name
         && survey.disks_called(name).is_empty()
     {
         return Err(unchanged(plan::unknown_disk(name, survey)));

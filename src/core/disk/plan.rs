@@ -224,22 +224,17 @@ impl<'a> DiskPlanner<'a> {
 
         // A domU with its disks on different standbys could run on neither.
         let DiskPlan { jobs, skipped, .. } = &mut self.plan;
-        jobs.retain(
-            |PlannedJob {
-                 job, is_resumed, ..
-             }| {
-                match job.domus.iter().find(|domu| staying_domus.contains(domu)) {
-                    Some(domu) if !is_resumed && job.leaving_site().is_some() => {
-                        skipped.push((
-                            job.resource.clone(),
-                            msg!("Another disk of {} cannot move.", domu).into(),
-                        ));
-                        false
-                    }
-                    _ => true,
+        jobs.retain(|planned| {
+            let job = &planned.job;
+            match job.domus.iter().find(|domu| staying_domus.contains(domu)) {
+                Some(domu) if !planned.is_resumed && job.leaving_site().is_some() => {
+                    let why = msg!("Another disk of {} cannot move.", domu);
+                    skipped.push((job.resource.clone(), why.into()));
+                    false
                 }
-            },
-        );
+                _ => true,
+            }
+        });
         Ok(())
     }
 
@@ -485,7 +480,9 @@ impl<'a> DiskPlanner<'a> {
         match &job.work {
             DiskWork::Add(_) => {}
             DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
-            DiskWork::Move(relocation) => relocate::check_can_begin(&job, relocation, survey)?,
+            DiskWork::Move(relocation) => {
+                relocate::check_can_leave(&job, relocation, survey)?;
+            }
             DiskWork::Rebuild(host) => rebuild::check_can_begin(&job, host, survey)?,
         }
         let superseded = self.other_jobs_on(&job).filter(|it| job.supersedes(it));

@@ -243,16 +243,8 @@ pub(super) fn needs_consent(job: &DiskJob, from: &HostName, survey: &Survey) -> 
         .is_err_and(|it| it != Doubt::NoOtherCopy)
 }
 
-pub(super) fn check_can_begin(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<(), Note> {
-    check_can_leave(job, relocation, survey).map(drop)
-}
-
 /// Checks that the old host does not use the disk, and that the others have all of its data.
-fn check_can_leave(
+pub(super) fn check_can_leave(
     job: &DiskJob,
     relocation: &Relocation,
     survey: &Survey,
