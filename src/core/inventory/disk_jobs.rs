@@ -87,18 +87,15 @@ impl Inventory {
                     .resource_config(name)
                     .is_some_and(|it| it.has_host(old))
         };
+        let Some(job) = unfinished_move(&self.unfinished_disks, name) else {
+            return false;
+        };
         let mut records = self.former_replicas.iter();
-        self.unfinished_disks
-            .iter()
-            .filter(|it| it.resource == *name)
-            .any(|job| {
-                let Some(UnfinishedMove { from }) = &job.work.relocation else {
-                    return false;
-                };
-                records.any(|it| it.is_old_copy(name, &from.host))
-                    && job.sites.iter().any(is_down)
-                    && !is_still_a_peer(&from.host)
-            })
+        job.leaving_site().is_some_and(|from| {
+            records.any(|it| it.is_old_copy(name, &from.host))
+                && job.sites.iter().any(is_down)
+                && !is_still_a_peer(&from.host)
+        })
     }
 
     /// In the middle of a move, only the job may still name the hosts of a guest.
