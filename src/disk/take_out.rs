@@ -55,6 +55,14 @@ pub(super) fn remove(
     carry_out(hosts, &[removal], consent)
 }
 
+/// Any stage may be the last, so the hosts forget a cancelled job only at the end. Until then a
+/// second `cancel` finds it, and does the rest.
+///
+/// 1. The loose ends are steps of that job, which leave its domUs and its old host in order.
+/// 2. The hosts give up the resource and its volumes.
+/// 3. The successor is saved before the job ends, so that a host which has left is never without a
+///    job that tells it of the disk.
+/// 4. The job is forgotten.
 fn carry_out(
     hosts: &mut DiskHosts<'_>,
     removals: &[Removal],
