@@ -14,7 +14,7 @@ use crate::core::right_host::future_home;
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::disk::kept::kept_generations;
@@ -76,7 +76,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         context.err(warning);
     }
     if lines.is_empty() {
-        console.print_message(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
+        context.out(msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(exit);
     }
     lines.iter().for_each(|line| console.say(To::Out, line));
@@ -87,8 +87,8 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         return Ok(exit);
     }
     add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
-        .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
-    console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
+        .map_err(|why| failed(msg!("{}: {}", migrate_tab::PATH, why)))?;
+    context.out(msg!("Added to {}.", migrate_tab::PATH));
     print_next_steps(context, &us);
     Ok(exit)
 }
@@ -160,11 +160,10 @@ fn restored_lines(restoration: &Restoration) -> Vec<String> {
 
 /// The domUs that may need an entry. It also prints which domains are left out, and why.
 fn candidate_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
-    let (system, console) = (context.system, context.console);
+    let system = context.system;
     let mut domus = fleet::known_domus(context, host_state);
     for left_out in fleet::unmanaged_domains(system, host_state, &domus) {
-        let text = msg!("{} is left out: {}", left_out.name, left_out.why);
-        console.print_message(To::Err, &text);
+        context.err(msg!("{} is left out: {}", left_out.name, left_out.why));
     }
     // Add every domU whose config has a disk on DRBD, on its own resource or on a shared one.
     let owners = host_state
@@ -189,7 +188,7 @@ fn hosts_for_new_entry(
     fleet: &Fleet,
     domu: &DomuName,
 ) -> CommandResult<Option<Vec<HostName>>> {
-    let (system, console) = (context.system, context.console);
+    let system = context.system;
     let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
     // It has an entry already, or the state file knows it, as it does a visitor.
     if snapshot.table_hosts.is_some() || snapshot.state_entry.is_some() {
@@ -252,13 +251,12 @@ fn hosts_for_new_entry(
     // and a second home would keep it from going back.
     let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
     if let Some(host) = hosts.iter().find(is_silent) {
-        let text = msg!(
+        context.err(msg!(
             "{}: {} is unreachable, and may be its home. If its home is here, add: {}",
             domu,
             host,
             line
-        );
-        console.print_message(To::Err, &text);
+        ));
         return Ok(None);
     }
     if runs_here {
@@ -278,7 +276,7 @@ fn hosts_for_new_entry(
     } else {
         msg!("{} is stopped. If its home is here, add: {}", domu, line)
     };
-    console.print_message(To::Err, &text);
+    context.err(text);
     Ok(None)
 }
 

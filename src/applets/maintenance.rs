@@ -7,7 +7,6 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::maintenance;
 use crate::msg;
-use crate::system::To;
 
 /// Begins or ends the maintenance, or says whether there is one.
 pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
@@ -20,14 +19,13 @@ pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult
     } else if args.end && maintenance::description(system).is_some() {
         maintenance::end(system).map_err(failed)?;
         system.log("maintenance ended");
-        let text = msg!("{} is no longer in maintenance.", us);
-        context.console.print_message(To::Out, &text);
+        context.out(msg!("{} is no longer in maintenance.", us));
         return Ok(Exit::Done);
     }
     let text = match maintenance::description(system) {
         Some(in_maintenance) => msg!("{} is {}.", us, in_maintenance),
         None => msg!("{} is not in maintenance.", us),
     };
-    context.console.print_message(To::Out, &text);
+    context.out(text);
     Ok(Exit::Done)
 }

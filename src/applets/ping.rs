@@ -14,7 +14,7 @@ use crate::host::peers::signs_of_life;
 use crate::host::store::migrate_tab;
 use crate::msg;
 use crate::peer::{PeerError, Pong, RemoteHost, failed_login, ssh};
-use crate::system::{System, To};
+use crate::system::System;
 
 /// Pings `host`, and prints its answer or why there is none.
 pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
@@ -59,8 +59,7 @@ pub(super) fn failure_with_name_suggestion(
 }
 
 pub(super) fn print_ping_line(context: Context<'_>, us: &HostName) {
-    let text = msg!("PING from {} ...", hostname::fqdn(context.system, us));
-    context.console.print_message(To::Out, &text);
+    context.out(msg!("PING from {} ...", hostname::fqdn(context.system, us)));
 }
 
 /// The failure of a ping, with its cause as far as this host can find it.
@@ -94,8 +93,8 @@ fn diagnose_failure(
 fn check_who_answered(us: &HostName, host: &HostName, pong: &Pong) -> CommandResult<()> {
     // This host would answer with exactly the name `us`, so `==` is enough.
     let is_this_host = pong.host == *us;
-    let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
-    let has_expected_name = is_address || pong.host.same_host(host) || pong.fqdn == host.as_str();
+    let has_expected_name =
+        host.is_address() || pong.host.same_host(host) || pong.fqdn == host.as_str();
     let check_address = Advice::Do(msg!("Check its address: getent hosts {}", host));
     if is_this_host {
         let text = msg!("{} leads to this host", host);
@@ -118,20 +117,19 @@ pub(super) fn report_answer(
     host: &HostName,
     answer: Result<Pong, PeerError>,
 ) -> CommandResult {
-    let (system, console) = (context.system, context.console);
+    let system = context.system;
     let pong = answer.map_err(|error| diagnose_failure(system, us, host, error))?;
     check_who_answered(us, host, &pong)?;
     signs_of_life::record(system, host, "it answers");
-    console.print_message(To::Out, &msg!("PONG from {} ...", pong.fqdn));
+    context.out(msg!("PONG from {} ...", pong.fqdn));
     let our_version = env!("CARGO_PKG_VERSION");
     if pong.version != our_version {
-        let text = msg!(
+        context.err(msg!(
             "note: xen-migrate {} there, {} here",
             pong.version,
             our_version
-        );
-        console.print_message(To::Err, &text);
+        ));
     }
-    console.print_message(To::Out, &msg!("Success."));
+    context.out(msg!("Success."));
     Ok(Exit::Done)
 }

@@ -8,7 +8,7 @@ use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;
-use crate::system::{Call, System, To};
+use crate::system::{Call, System};
 use std::path::Path;
 use std::time::Duration;
 
@@ -116,7 +116,6 @@ fn create_key(
             printed.trim()
         )));
     }
-    let text = msg!("Created key {}.", path);
-    context.console.print_message(To::Out, &text);
+    context.out(msg!("Created key {}.", path));
     Ok(())
 }

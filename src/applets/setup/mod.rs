@@ -132,8 +132,7 @@ fn set_up_peer(context: Context<'_>, args: &PeerSetup) -> CommandResult {
 /// may still be missing.
 fn report_working_key(context: Context<'_>, args: &PeerSetup, us: &HostName) -> CommandResult {
     let peer = &args.host;
-    let text = msg!("Key already installed on {}.", peer);
-    context.console.print_message(To::Out, &text);
+    context.out(msg!("Key already installed on {}.", peer));
     ping::run(context, peer)?;
     if args.install {
         way_back::install(
@@ -231,7 +230,7 @@ fn print_manual_steps(
     }
     let heading = msg!("Add this line to /root/.ssh/authorized_keys on {}:\n", peer);
     show_line(context, &heading, line);
-    let further_steps = msg!(
+    context.out(msg!(
         "\nOr let xen-migrate add it, with root's own ssh:\n  {} --install\n\
          {} needs {}, and its own key here:\n  on {}: {}\n",
         command_to_repeat(args),
@@ -239,8 +238,7 @@ fn print_manual_steps(
         program_on_peer(args),
         peer,
         OwnCommand::Setup(us.as_str())
-    );
-    context.console.print_message(To::Out, &further_steps);
+    ));
     // A new or replaced host cannot know which keys the others have.
     if ssh::rights_of_peer(system, peer).is_none() {
         let setup_all =

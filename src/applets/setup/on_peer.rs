@@ -109,20 +109,18 @@ pub(super) fn install(
     let output = system
         .run(&call)
         .map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
-    let console = context.console;
     match output.code() {
-        Some(0) => console.print_message(To::Out, &msg!("Key installed on {}.", peer)),
+        Some(0) => context.out(msg!("Key installed on {}.", peer)),
         Some(ALREADY_THERE) => {
-            console.print_message(To::Out, &msg!("Key already installed on {}.", peer));
+            context.out(msg!("Key already installed on {}.", peer));
         }
         Some(OTHER_OPTIONS) => {
-            let warning = msg!(
+            context.err(msg!(
                 "Warning: {} has this key already, with other options (the line above). No changes made.\n  \
                  If the test below fails, change that line to: {}",
                 peer,
                 Message::command(line)
-            );
-            console.print_message(To::Err, &warning);
+            ));
         }
         code => {
             let (exit, what) = describe_failure(code, peer);

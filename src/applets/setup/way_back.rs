@@ -118,8 +118,7 @@ fn install_key_of_peer(
     if !run_on_peer("ping")?.is_success() {
         return Err(PeerKeyError::Denied(line));
     }
-    let text = msg!("Key of {} installed here.", peer);
-    context.console.print_message(To::Out, &text);
+    context.out(msg!("Key of {} installed here.", peer));
     Ok(())
 }
 
