@@ -12,7 +12,9 @@ use crate::core::stored::status_file::PATH as STATE_FILE;
 use crate::core::words::advice::{self, Advice};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
+use crate::host::act::services::{delete, read, write};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::read_drbd_conf;
@@ -21,8 +23,6 @@ use crate::host::store::{self, status_file};
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::{System, To};
-use std::io;
-use std::path::Path;
 
 pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
     let system = context.system;
@@ -36,8 +36,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
     } else {
-        let is_key_line_changed = rename_in_authorized_keys(system, rename)
-            .map_err(|why| file_failure(AUTHORIZED_KEYS, &why))?;
+        let is_key_line_changed = rename_in_authorized_keys(system, rename).map_err(failed)?;
         if is_key_line_changed {
             print_changed(context, AUTHORIZED_KEYS, rename);
             is_changed = true;
@@ -82,10 +81,6 @@ fn print_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
     context.out(msg!("{}: {} is now {}.", path, rename.old, rename.new));
 }
 
-fn file_failure(path: &str, why: &io::Error) -> Failure {
-    failed(msg!("{}: {}", path, why))
-}
-
 /// Renames the file of the migration key, which is named after its host. An existing key is never
 /// replaced. Returns whether a key was moved.
 fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResult<bool> {
@@ -108,8 +103,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
     // The private half comes last, so that a second run finishes an interrupted one.
     for ending in [".pub", ""] {
         let (from, to) = (format!("{from}{ending}"), format!("{to}{ending}"));
-        move_file(system, Path::new(&from), Path::new(&to))
-            .map_err(|why| file_failure(&from, &why))?;
+        move_file(system, &from, &to).map_err(failed)?;
     }
     context.out(msg!("The migration key is now {}.", to));
     Ok(true)
@@ -138,22 +132,17 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
 }
 
 /// Moves a file. It is no error if there is none.
-fn move_file(system: &dyn System, from: &Path, to: &Path) -> io::Result<()> {
-    let bytes = match system.read(from) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),
-        bytes => bytes?,
+fn move_file(system: &dyn System, from: &str, to: &str) -> Result<(), Message> {
+    let Some(bytes) = read(system, from)? else {
+        return Ok(());
     };
-    system.replace(to, &bytes)?;
-    system.remove(from)
+    write(system, to, &bytes)?;
+    delete(system, from)
 }
 
 /// Changes the peer's name in its line of authorized_keys. Returns whether a line has changed.
-fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
-    let path = Path::new(AUTHORIZED_KEYS);
-    let bytes = match system.read(path) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(false),
-        bytes => bytes?,
-    };
+fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> Result<bool, Message> {
+    let bytes = read(system, AUTHORIZED_KEYS)?.unwrap_or_default();
     // As Latin-1, so that every byte of a comment is written back as it was.
     let before: String = bytes.into_iter().map(char::from).collect();
     let after = rename.rename_in_authorized_keys(&before);
@@ -161,7 +150,7 @@ fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> io:
         return Ok(false);
     }
     let bytes: Vec<u8> = after.chars().map(|c| c as u8).collect();
-    system.replace(path, &bytes)?;
+    write(system, AUTHORIZED_KEYS, &bytes)?;
     Ok(true)
 }
 

@@ -8,7 +8,7 @@ use crate::cli::common::{
 };
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::words::exit::Failure;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, unique};
 use clap::Args;
 use std::num::NonZeroU8;
 use std::time::Duration;
@@ -150,12 +150,6 @@ impl DomuSelection {
         if self.is_all() {
             candidates.extend(all_domus);
         }
-        let mut domus: Vec<DomuName> = Vec::new();
-        for domu in candidates {
-            if !domus.contains(&domu) {
-                domus.push(domu);
-            }
-        }
-        domus
+        unique(candidates)
     }
 }

@@ -1,7 +1,6 @@
 //! What `setup ALL` changes on a host to admit another: its line in `authorized_keys`, and its
 //! host keys in `known_hosts`.
 
-use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -15,6 +14,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, join, unique};
 use crate::host::act::add_lines::add_lines;
+use crate::host::act::services::{file_error, read, write};
 use crate::msg;
 use crate::peer::{host_keys, ssh};
 use crate::system::System;
@@ -79,11 +79,7 @@ pub(super) fn admit(
 
     let (host, (_, key)) = (&peer.host, peer.key()?);
     let path = authorized_keys_path(system);
-    let file_error = |why: io::Error| msg!("{}: {}", path, why);
-    let before = match system.read(Path::new(&path)) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Vec::new(),
-        read => read.map_err(file_error)?,
-    };
+    let before = read(system, &path)?.unwrap_or_default();
     let line = match peer.line(us, program) {
         // Behind a jump host the address is unknown, but a key that has a line needs no new one.
         Err(_) if has_key(&String::from_utf8_lossy(&before), key) => String::new(),
@@ -95,9 +91,7 @@ pub(super) fn admit(
         after = with_new_addresses(&after, &line);
     }
     if after != before {
-        system
-            .replace(Path::new(&path), &after)
-            .map_err(file_error)?;
+        write(system, &path, &after)?;
         system.log(&format!("setup: {host} may pass commands to this host"));
     }
     Ok(())
@@ -115,7 +109,6 @@ fn trust_host_keys(system: &dyn System, peer: &AdmittedHost) -> Result<(), Messa
     let path = system.resolve(Path::new(ssh::KNOWN_HOSTS));
     let path = path.unwrap_or_else(|_| ssh::KNOWN_HOSTS.to_string());
     let file = system.real_path(&path);
-    let file_error = |why: io::Error| msg!("{}: {}", path, why);
     let mut lines = Vec::new();
     for name in &peer.names {
         let name = ssh::route(system, name)
@@ -127,13 +120,9 @@ fn trust_host_keys(system: &dyn System, peer: &AdmittedHost) -> Result<(), Messa
         // A key that root has just accepted is in use, wherever sshd keeps it.
         stale.retain(|line| !accepted.contains(&host_keys::key_of(line)));
         if !stale.is_empty() {
-            let before = system.read(Path::new(&path)).map_err(file_error)?;
-            system
-                .replace(
-                    Path::new(&path),
-                    &host_keys::without_trust(&before, &stale, &name),
-                )
-                .map_err(file_error)?;
+            let before = system.read(Path::new(&path)).map_err(file_error(&path))?;
+            let after = host_keys::without_trust(&before, &stale, &name);
+            write(system, &path, &after)?;
             system.log(&format!(
                 "setup: the old host key of {name} is no longer trusted"
             ));
@@ -142,5 +131,5 @@ fn trust_host_keys(system: &dyn System, peer: &AdmittedHost) -> Result<(), Messa
             lines.push(format!("{name} {key}"));
         }
     }
-    add_lines(system, &path, "", &unique(lines)).map_err(|why| msg!("{}: {}", path, why))
+    add_lines(system, &path, "", &unique(lines)).map_err(file_error(&path))
 }

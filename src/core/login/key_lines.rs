@@ -137,10 +137,7 @@ pub(crate) fn without_keys_of(file: &[u8], peer: &HostName) -> Vec<u8> {
 /// Whether the file admits the peer, but does not let it pass commands.
 pub(crate) fn has_only_narrow_key(file: &str, peer: &HostName) -> bool {
     let mut lines: Vec<&str> = file.lines().collect();
-    lines.retain(|line| {
-        !line.trim_start().starts_with('#')
-            && super::migration_key(line).is_some_and(|(owner, _)| owner.same_host(peer))
-    });
+    lines.retain(|line| is_line_of(line, peer));
     let is_narrow =
         |line: &&str| with_fleet_option(line.as_bytes()).is_some_and(|it| it != line.as_bytes());
     !lines.is_empty() && lines.iter().all(is_narrow)
