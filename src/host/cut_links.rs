@@ -14,7 +14,7 @@ use crate::host::act::services::{delete, exists, write};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::outdated_data;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::record::{IfFull, Record, Rules};
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
@@ -27,21 +27,13 @@ fn bid_path(name: &ResourceName) -> String {
 }
 
 /// When the timer has last seen each replica here UpToDate beside another. It is only shown.
-type LastReplicated = BTreeMap<ResourceName, Moment>;
-
-const LAST_REPLICATED: Record<LastReplicated> =
-    Record::new("/run/xen-migrate/last-replicated.json", Rules::CACHE);
-
-/// For the time after a reboot. It lags by up to [`SAVING_INTERVAL_SECONDS`] while all is well.
-const SAVED_LAST_REPLICATED: Record<LastReplicated> =
-    Record::new("/var/lib/xen-migrate/last-replicated.json", Rules::CACHE);
-
-const SAVING_INTERVAL_SECONDS: u64 = 900;
-
-pub(crate) fn last_replicated(system: &dyn System) -> LastReplicated {
-    let since_boot = LAST_REPLICATED.known(system);
-    since_boot.unwrap_or_else(|| SAVED_LAST_REPLICATED.known_entries(system))
-}
+pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Record::new(
+    "/var/lib/xen-migrate/last-replicated.json",
+    Rules {
+        if_full: IfFull::SpareFile,
+        ..Rules::CACHE
+    },
+);
 
 /// Held to make a bid and to answer a request, so that neither overlooks the other.
 fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
@@ -181,7 +173,7 @@ fn ask(
 /// For the timer: notes which resources are replicated now, and ends the bids for connected ones.
 pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     let now = Moment::from(system.now());
-    let mut all = last_replicated(system);
+    let mut all = LAST_REPLICATED.known_entries(system);
     all.retain(|name, _| !here.read_errors.is_empty() || here.configured_resource(name).is_some());
     for replica in &here.replicas {
         let mut links = replica.peers.iter().map(|peer| DrbdLink::of(peer, None));
@@ -193,12 +185,5 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
             let _ = delete(system, &bid);
         }
     }
-    let _ = LAST_REPLICATED.save(system, &all);
-    let _ = SAVED_LAST_REPLICATED.update(system, |saved| {
-        for (name, at) in all.iter_mut().filter(|(_, at)| **at == now) {
-            let is_recent = |it: &&Moment| it.0.abs_diff(now.0) < SAVING_INTERVAL_SECONDS;
-            *at = *saved.get(name).filter(is_recent).unwrap_or(&now);
-        }
-        *saved = all;
-    });
+    let _ = LAST_REPLICATED.update(system, |saved| *saved = all);
 }

@@ -157,7 +157,7 @@ pub(crate) fn take_inventory(
     marks.retain(|domu, _| filter.has_domu(domu));
     let mut last_primaries = LAST_PRIMARIES.known_entries(system);
     last_primaries.retain(|name, _| filter.has_resource(name));
-    let mut last_replicated = cut_links::last_replicated(system);
+    let mut last_replicated = cut_links::LAST_REPLICATED.known_entries(system);
     last_replicated.retain(|name, _| {
         filter.has_resource(name)
             && drbd
