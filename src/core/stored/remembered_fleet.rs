@@ -108,6 +108,16 @@ impl RememberedFleet {
         self.0.keys().all(|host| host == us)
     }
 
+    /// Changes the record of a host, and raises its serial if that makes a difference.
+    fn update(&mut self, host: &HostName, change: impl FnOnce(&mut RememberedHost)) {
+        let record = self.0.entry(host.clone()).or_default();
+        let before = record.clone();
+        change(record);
+        if *record != before {
+            record.serial = record.serial.saturating_add(1);
+        }
+    }
+
     /// Notes what a host shows now.
     pub(crate) fn note(
         &mut self,
@@ -117,22 +127,18 @@ impl RememberedFleet {
     ) {
         peers.sort();
         domus.sort();
-        let record = self.0.entry(host.clone()).or_default();
-        if record.peers != peers || record.domus != domus {
-            record.serial = record.serial.saturating_add(1);
+        self.update(host, |record| {
             record.peers = peers;
             record.domus = domus;
-        }
+        });
     }
 
     pub(crate) fn note_down(&mut self, host: &HostName, mut down: Vec<DomuName>) {
-        let record = self.0.entry(host.clone()).or_default();
-        down.retain(|domu| !record.domus.contains(domu));
         down.sort();
-        if record.down != down {
-            record.serial = record.serial.saturating_add(1);
+        self.update(host, |record| {
+            down.retain(|domu| !record.domus.contains(domu));
             record.down = down;
-        }
+        });
     }
 
     pub(crate) fn note_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
@@ -140,11 +146,7 @@ impl RememberedFleet {
             .iter()
             .map(|it| (it.host.clone(), it.disks.clone()))
             .collect();
-        let record = self.0.entry(host.clone()).or_default();
-        if record.dead != dead {
-            record.serial = record.serial.saturating_add(1);
-            record.dead = dead;
-        }
+        self.update(host, |record| record.dead = dead);
     }
 
     /// Whether the host counts as dead on any other.
@@ -168,25 +170,17 @@ impl RememberedFleet {
     }
 
     pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
-        let record = self.0.entry(host.clone()).or_default();
-        if record.maintenance != maintenance {
-            record.serial = record.serial.saturating_add(1);
-            record.maintenance = maintenance;
-        }
+        self.update(host, |record| record.maintenance = maintenance);
     }
 
     /// Notes which domUs were started by a command, by the host's `marks`. A standby may be the only
     /// one to know that, even after the domU has ended there.
     pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
-        let record = self.0.entry(host.clone()).or_default();
         let started = marks.iter().filter(|(_, mark)| !mark.off);
         let starts = started
             .map(|(domu, mark)| (domu.clone(), mark.serial))
             .collect();
-        if record.starts != starts {
-            record.serial = record.serial.saturating_add(1);
-            record.starts = starts;
-        }
+        self.update(host, |record| record.starts = starts);
     }
 
     /// Notes which of the `running` guests of `us` have a namesake. A note stays for as long as its
@@ -212,11 +206,7 @@ impl RememberedFleet {
             };
             noted.insert(guest.name.clone(), claim);
         }
-        let record = self.0.entry(us.clone()).or_default();
-        if record.beside_namesakes != noted {
-            record.serial = record.serial.saturating_add(1);
-            record.beside_namesakes = noted;
-        }
+        self.update(us, |record| record.beside_namesakes = noted);
     }
 
     /// The host that has started a guest of this name on other disks, unless this guest has run
@@ -301,9 +291,7 @@ impl RememberedFleet {
         let near = self.with_peers(vec![us.clone()]);
         members.retain(|host| !has_host(&near, host));
         if members != self.distant_members(us) {
-            let record = self.0.entry(us.clone()).or_default();
-            record.serial = record.serial.saturating_add(1);
-            record.distant_members = members;
+            self.update(us, |record| record.distant_members = members);
         }
     }
 
