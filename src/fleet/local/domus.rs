@@ -2,14 +2,13 @@
 
 use super::full_snapshot;
 use super::stray_replicas::owners;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{UnmanagedDomain, domu_of};
 use crate::core::storage::why_unmanaged;
 use crate::core::words::names::DomuName;
 use crate::fleet::boot_domus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::audit;
+use crate::host::store::domu_notes;
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
@@ -24,11 +23,8 @@ pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState)
         &domus,
     ));
     // A domU with a config here and damaged notes is listed too, so that the damage is shown.
-    for failed in audit::damaged_domu_notes(context.system) {
-        if let OwnFile::DomuNotes(domu) = failed.kind
-            && !domus.contains(&domu)
-            && host_state.has_config(context.system, &domu)
-        {
+    for domu in domu_notes::damaged(context.system) {
+        if !domus.contains(&domu) && host_state.has_config(context.system, &domu) {
             domus.push(domu);
         }
     }

@@ -36,7 +36,10 @@ pub(super) struct FileAudit<'a> {
 
 /// Reads the files of all modules, and returns those that are damaged or unreadable.
 pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
-    let mut audit = FileAudit::new(system);
+    let mut audit = FileAudit {
+        system,
+        failed: Vec::new(),
+    };
     autostart_files::audit(&mut audit);
     audit.check_records(caps::FOLDER, ".cap", caps::record);
     for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
@@ -60,21 +63,7 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     audit.failed
 }
 
-/// Like [`damaged_files`], for the notes of the domUs alone.
-pub(crate) fn damaged_domu_notes(system: &dyn System) -> Vec<FailedFile> {
-    let mut audit = FileAudit::new(system);
-    audit.check_records(domu_notes::FOLDER, ".json", domu_notes::record);
-    audit.failed
-}
-
-impl<'a> FileAudit<'a> {
-    fn new(system: &'a dyn System) -> Self {
-        FileAudit {
-            system,
-            failed: Vec::new(),
-        }
-    }
-
+impl FileAudit<'_> {
     /// Reads a file, if it exists. `fault` returns what is wrong with its text.
     pub(super) fn check_text(
         &mut self,

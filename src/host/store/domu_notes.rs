@@ -66,6 +66,13 @@ fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
         .collect()
 }
 
+/// The domUs whose notes cannot be read.
+pub(crate) fn damaged(system: &dyn System) -> Vec<DomuName> {
+    let mut domus = owners(system, FOLDER, ".json");
+    domus.retain(|domu| read(system, domu).is_err());
+    domus
+}
+
 /// The domUs among these whose notes cannot be read, and why.
 pub(crate) fn read_errors<'a>(
     system: &dyn System,
