@@ -118,13 +118,31 @@ impl<T> Record<T> {
         exists(system, &until_reboot) && !exists(system, &lasting)
     }
 
-    /// The empty file that tells of a change which a reboot has lost.
+    /// The empty file that tells of a change which was lost, as by a reboot.
     pub(crate) fn lost_change(&self, system: &dyn System) -> Option<String> {
+        let kept = self.kept_sign_path();
+        if exists(system, &kept) {
+            return Some(kept);
+        }
         let [until_reboot, lasting] = spare_paths(&self.path);
         (is_empty(system, &lasting)? && !exists(system, &until_reboot)).then_some(lasting)
     }
 
+    /// Leaves a sign of a [`Record::lost_change`] that no later change takes away.
+    pub(super) fn note_lost_change(&self, system: &dyn System) -> Result<(), Message> {
+        write(system, &self.kept_sign_path(), b"")
+    }
+
+    fn kept_sign_path(&self) -> String {
+        let [_, lasting] = spare_paths(&self.path);
+        format!("{lasting}.lost")
+    }
+
     pub(crate) fn forget_lost_change(&self, system: &dyn System) {
+        let kept = self.kept_sign_path();
+        if exists(system, &kept) {
+            let _ = delete(system, &kept);
+        }
         if let Some(sign) = self.lost_change(system) {
             let _ = delete(system, &sign);
         }
@@ -189,9 +207,15 @@ impl<T> Record<T> {
         if matches!(if_full, IfFull::RemoveOld | IfFull::SpareFileOnly) {
             let _ = delete(system, &self.path);
         }
+        if matches!(if_full, IfFull::KeepOld | IfFull::RemoveOld) {
+            return stored;
+        }
+        // The spare files would take the place of the sign.
+        if self.lost_change(system).is_some() {
+            system.log_error(self.note_lost_change(system));
+        }
         let [until_reboot, lasting] = spare_paths(&self.path);
-        if !matches!(if_full, IfFull::KeepOld | IfFull::RemoveOld)
-            && write(system, &until_reboot, text.as_bytes()).is_err()
+        if write(system, &until_reboot, text.as_bytes()).is_err()
             && if_full == IfFull::SpareFileOnly
         {
             let _ = delete(system, &until_reboot);
