@@ -130,8 +130,7 @@ pub(crate) fn old_data_doubt_of(
     let doubt = old.cloned().map(DiskDoubt::OldData);
     let doubt = doubt.or_else(|| outdated_data::doubt(system, metadata, replica, file, others));
     doubt.or_else(|| {
-        let sign = domu_notes::record(domu).lost_change(system)?;
-        let why = msg!("{} tells that a note could not be saved", sign);
+        let why = domu_notes::why_incomplete(system, domu)?;
         Some(DiskDoubt::UnreadGeneration { why })
     })
 }

@@ -30,11 +30,11 @@ pub(super) fn record_start(
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept_old_data_on_all_hosts(context, &domu);
     }
-    domu_notes::record(&domu.name).forget_lost_change(context.system);
     // The stop mark comes before the takeover, which is kept in the same file. If that file is
     // damaged, only writing a mark replaces it.
     let command = placement::stop_or_start_command(context, domu.here().host);
     placement::record(context, &domu, PlacementEvent::Started(&command));
+    domu_notes::record(&domu.name).forget_lost_change(context.system);
     // Pacemaker decides itself where a domU belongs, and has its own rules for absent hosts.
     if checked.plan.permit.cause().is_for_cluster() {
         return;

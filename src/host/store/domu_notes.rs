@@ -15,6 +15,7 @@ use crate::core::stored::notes::{
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
+use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
 
@@ -49,6 +50,21 @@ pub(in crate::host) fn known(system: &dyn System, domu: &DomuName) -> DomuNotes 
             ..DomuNotes::default()
         }
     })
+}
+
+/// Why [`known`] may lack abandoned data or a fork.
+pub(in crate::host) fn why_incomplete(system: &dyn System, domu: &DomuName) -> Option<Message> {
+    match record(domu).lost_change(system) {
+        Some(sign) => Some(msg!("{} tells that a note could not be saved", sign)),
+        None => why_both_are_damaged(system, domu),
+    }
+}
+
+/// The error of the file, if its duplicate cannot be read either.
+fn why_both_are_damaged(system: &dyn System, domu: &DomuName) -> Option<Message> {
+    let why = read(system, domu).err()?;
+    let duplicate = record(domu).duplicate()?;
+    duplicate.read(system).is_err().then_some(why)
 }
 
 pub(crate) fn mend_all(system: &dyn System) {
@@ -107,6 +123,9 @@ fn update_with(
         return record.update_with(system, if_full, change);
     }
     let _lock = record.lock(system)?;
+    if why_both_are_damaged(system, domu).is_some() {
+        record.note_lost_change(system)?;
+    }
     // Another process may have replaced the file meanwhile.
     let mut notes = known(system, domu);
     change(&mut notes);
@@ -122,8 +141,9 @@ pub(crate) fn replace_all(
     domu: &DomuName,
     kept: DomuNotes,
 ) -> Result<(), Message> {
+    let replaced = update(system, domu, |notes| *notes = kept);
     record(domu).forget_lost_change(system);
-    update(system, domu, |notes| *notes = kept)
+    replaced
 }
 
 /// Removes the notes of a domU, even if they cannot be read.
