@@ -41,10 +41,8 @@ pub(super) fn record_abandoned_data(
 /// Removes the notes on all hosts, after the domU was started here on the old data.
 pub(super) fn accept_old_data_on_all_hosts(context: Context<'_>, in_fleet: &Domu<'_>) {
     let (us, domu) = (in_fleet.here().host, &in_fleet.name);
-    let notes = domu_notes::forget_all_abandoned_data(context.system, domu);
-    let outdated =
-        outdated_data::forget(context.system, |name| in_fleet.here().disk(name).is_some());
-    if let Err(why) = notes.and(outdated) {
+    let is_its_disk = |name: &ResourceName| in_fleet.here().disk(name).is_some();
+    if let Err(why) = outdated_data::accept(context.system, domu, is_its_disk) {
         context.warn(msg!("Warning: {}", why));
     }
     // The first host is this one.

@@ -13,10 +13,11 @@ use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::generations::find_abandoned_data;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::domu_notes;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
 use crate::msg;
 use crate::system::System;
@@ -163,12 +164,16 @@ fn put_into(all: &mut Vec<AbandonedData>, found: &[AbandonedData]) {
     }
 }
 
-/// For the disks of a domU that the operator has started on old data.
-pub(crate) fn forget(
+/// Forgets what calls the data of a domU old, here and in its notes, because the operator has had it
+/// started on that data.
+pub(crate) fn accept(
     system: &dyn System,
+    domu: &DomuName,
     is_its_disk: impl Fn(&ResourceName) -> bool,
 ) -> Result<(), Message> {
-    RECORD.update_with(system, IfFull::SpareFile, |all| {
+    let notes = domu_notes::forget_all_abandoned_data(system, domu);
+    let outdated = RECORD.update_with(system, IfFull::SpareFile, |all| {
         all.retain(|old| !is_its_disk(&old.resource));
-    })
+    });
+    notes.and(outdated)
 }

@@ -16,8 +16,8 @@ use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::outdated_data;
 use crate::host::placement;
+use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::{config_copies, domu_notes};
 use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
 use crate::peer::Answer;
@@ -128,8 +128,7 @@ fn act(
             placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
         LifecycleRequest::AcceptOldData => {
-            domu_notes::forget_all_abandoned_data(system, &here.domu)?;
-            outdated_data::forget(system, |name| here.any_replica(name).is_some())
+            outdated_data::accept(system, &here.domu, |name| here.any_replica(name).is_some())
         }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         // The steps of a cold move: the source shuts the domU down, the target starts it, and the

@@ -297,7 +297,7 @@ pub(in crate::host) fn forget_abandoned_data_of(
 }
 
 /// Forgets all abandoned data, because the operator has had the domU started on it.
-pub(crate) fn forget_all_abandoned_data(
+pub(in crate::host) fn forget_all_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), Message> {
