@@ -68,7 +68,7 @@ fn refuse_if_two_hosts(
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
     // If drbd.conf already has a peer's new name, that peer seems to have no key, because its key
     // still has the old name. So each of these may be the renamed host.
-    let keyless = peers_without_key(system, &drbd.conf.resources);
+    let keyless = peers_without_key(system, &drbd);
     let Some(note) = rename.objection(us, &configured, &keyless) else {
         return Ok(());
     };

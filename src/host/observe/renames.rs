@@ -1,11 +1,10 @@
 //! Finds the migration keys that still have the old name of a renamed host.
 
-use crate::core::drbd::ResourceConfig;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::stored::rename::{HostRename, peer_of_key};
 use crate::core::words::names::{HostName, has_host};
-use crate::host::observe::inspect::HostState;
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::domu_lists;
 use crate::msg;
@@ -40,7 +39,7 @@ pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostNam
 
 /// A peer with a key that has left drbd.conf without a move, and one without a key that is in it.
 fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(HostName, HostName)> {
-    let new = peers_without_key(system, &state.drbd.conf.resources).pop()?;
+    let new = peers_without_key(system, &state.drbd).pop()?;
     let former = FORMER_REPLICAS.known_entries(system);
     let old = domu_lists::all_received(system).into_keys().find(|host| {
         let has_moved = former.iter().any(|it| it.host.same_host(host));
@@ -49,19 +48,12 @@ fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(Host
     Some((old, new))
 }
 
-/// The peers of these resources that have no line in authorized_keys here. Tiebreakers are left
-/// out, because they need no key.
-pub(crate) fn peers_without_key(
-    system: &dyn System,
-    resources: &[ResourceConfig],
-) -> Vec<HostName> {
+/// The peers in drbd.conf that have no line in authorized_keys here. Tiebreakers are left out,
+/// because they need no key.
+pub(crate) fn peers_without_key(system: &dyn System, drbd: &DrbdState) -> Vec<HostName> {
     let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
-    let peers = resources.iter().flat_map(|resource| &resource.peers);
-    let names = peers
-        .filter(|peer| !peer.diskless)
-        .flat_map(|peer| &peer.hosts);
-    let hosts = names.filter_map(|name| name.parse().ok());
+    let hosts = drbd.peer_names().filter_map(|name| name.parse().ok());
     hosts
         .filter(|host| !has_host(&peers_with_key, host))
         .collect()
