@@ -11,26 +11,39 @@ use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, 
 use crate::msg;
 use crate::system::System;
 
-/// The host that the command names in the place of a domU.
-pub(super) fn named_host(context: Context<'_>, args: &FailoverArgs) -> Option<HostName> {
-    let DomuArgument::Domu(name) = &args.which else {
-        return None;
+/// The host that the command names in the place of a domU. Refuses a name that seems to be that of
+/// a host, mistyped.
+pub(super) fn named_host(
+    context: Context<'_>,
+    args: &FailoverArgs,
+) -> CommandResult<Option<HostName>> {
+    let system = context.system;
+    let (DomuArgument::Domu(name), Ok(us)) = (&args.which, hostname::host(system)) else {
+        return Ok(None);
     };
     if args.host.is_some() || args.only_up_to_date {
-        return None;
+        return Ok(None);
     }
-    let system = context.system;
-    let (us, host) = (hostname::host(system).ok()?, name.as_str().parse().ok()?);
     // The files come first, because they need no program.
     let is_listed_domu = is_domu_in_files(system, &us, name);
-    let is_host = has_host(&hosts_in_files(system, &us), &host)
-        || (!is_listed_domu && has_host(&drbd_peers(system, &us), &host));
-    if !is_host {
-        return None;
+    let mut hosts = hosts_in_files(system, &us);
+    let host_among = |hosts: &[HostName]| {
+        let host = name.as_str().parse::<HostName>().ok();
+        host.filter(|host| has_host(hosts, host))
+    };
+    if !is_listed_domu && host_among(&hosts).is_none() {
+        hosts.extend(drbd_peers(system, &us));
     }
+    let Some(host) = host_among(&hosts) else {
+        // A script gets its JSON also for an unknown name.
+        if !is_listed_domu && !args.json {
+            refuse_mistyped_host(context, name, &unique(hosts))?;
+        }
+        return Ok(None);
+    };
     // No domU goes with these options.
     if args.not_dead || args.power_off || args.fleet || !args.except.is_empty() {
-        return Some(host);
+        return Ok(Some(host));
     }
     let is_domu = is_listed_domu
         || inspect::host_state(system, context.toolstack)
@@ -40,26 +53,19 @@ pub(super) fn named_host(context: Context<'_>, args: &FailoverArgs) -> Option<Ho
             "{} means the domU. For the host of that name, add: --fleet",
             name
         ));
-        return None;
+        return Ok(None);
     }
-    Some(host)
+    Ok(Some(host))
 }
 
 /// Refuses a name that no domU has as far as this host knows, and that is nearly that of a host.
-pub(super) fn refuse_mistyped_host(context: Context<'_>, args: &FailoverArgs) -> CommandResult<()> {
+fn refuse_mistyped_host(
+    context: Context<'_>,
+    name: &DomuName,
+    hosts: &[HostName],
+) -> CommandResult<()> {
     let system = context.system;
-    let (DomuArgument::Domu(name), Ok(us)) = (&args.which, hostname::host(system)) else {
-        return Ok(());
-    };
-    if args.host.is_some() || args.only_up_to_date || is_domu_in_files(system, &us, name) {
-        return Ok(());
-    }
-    let hosts = unique(
-        hosts_in_files(system, &us)
-            .into_iter()
-            .chain(drbd_peers(system, &us)),
-    );
-    let Some(similar) = most_similar(name.as_str(), &hosts) else {
+    let Some(similar) = most_similar(name.as_str(), hosts) else {
         return Ok(());
     };
     let may_be_domu = remembered_fleet::read(system)

@@ -51,11 +51,7 @@ use job::{Job, Reader, Voucher, Work};
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| {
-        let named_host = host_or_domu::named_host(context, args);
-        // A script gets its JSON also for an unknown name.
-        if named_host.is_none() && !args.json {
-            host_or_domu::refuse_mistyped_host(context, args)?;
-        }
+        let named_host = host_or_domu::named_host(context, args)?;
         run_command(context, &Job::from_args(context, args, named_host)?)
     })
 }
