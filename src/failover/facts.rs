@@ -9,7 +9,7 @@ use crate::core::fleet::{Domu, Fleet, NoAnswerKind};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::start::DiskDoubt;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::CommandResult;
@@ -78,16 +78,11 @@ pub(super) fn check_failover<'a>(
     context: Context<'_>,
     host_state: &HostState,
     planned: &'a PlannedStart,
-    cause: StartCause,
     job: &Job,
 ) -> CommandResult<CheckedFailover<'a>> {
     let system = context.system;
-    let wanted = WantedStart {
-        planned,
-        cause,
-        // `--trust-quorum` is an option of `xen-drbd-auto start` only.
-        trust_quorum: false,
-    };
+    // `--trust-quorum` is an option of `xen-drbd-auto start` only.
+    let wanted = WantedStart::new(planned, job.start_cause());
     // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
     // That is skipped here, because `ask_hosts_and_plan` tries them anyway.
     let inquiry = &mut StartInquiry::new(system, host_state)

@@ -5,6 +5,7 @@ use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::fleet::HostAnswer;
+use crate::core::start::StartCause;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::REASON_PLACEHOLDER;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
@@ -224,6 +225,15 @@ impl Job {
                 Some(domu)
             }
             _ => None,
+        }
+    }
+
+    /// Why the domU of a job for a single one is started.
+    pub(super) fn start_cause(&self) -> StartCause {
+        match self.work {
+            Work::DomuOfAll { .. } => StartCause::FailoverAll,
+            Work::DomuOfPacemaker(_) => StartCause::Fenced,
+            _ => StartCause::Failover,
         }
     }
 

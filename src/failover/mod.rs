@@ -117,16 +117,12 @@ fn run_for_domu(
     result: &mut FailoverResult,
 ) -> CommandResult<()> {
     let us = hostname::host(context.system)?;
-    let cause = match job.work {
-        Work::DomuOfAll { .. } => StartCause::FailoverAll,
-        _ => StartCause::Failover,
-    };
-    match refuse_if_clustered(context, domu).and_then(|()| one::run(context, domu, job, cause)) {
+    match refuse_if_clustered(context, domu).and_then(|()| one::run(context, domu, job)) {
         Ok(exit) => {
             result.started(domu, &us);
             note_end_of_cleanup(result, &us, exit);
             // `failover ALL` warns once for all its domUs.
-            if cause == StartCause::Failover {
+            if job.start_cause() == StartCause::Failover {
                 warn_of_maintenance(context);
             }
         }
@@ -244,5 +240,5 @@ pub(crate) fn start_after_fencing(
         console: &console,
         ..context
     };
-    one::run(context, domu, &job, StartCause::Fenced)
+    one::run(context, domu, &job)
 }

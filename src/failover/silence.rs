@@ -15,9 +15,11 @@
 //! The very first probe, by `failover ALL` itself, is not shared: a single failed connection must
 //! not be enough for a start. After a fence it is, so the workers then only listen for signs of life.
 
+use super::facts::CheckedFailover;
+use super::job::Job;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::drbd::{Replica, Role};
-use crate::core::failover::{FailoverPlan, is_recent_probe};
+use crate::core::failover::is_recent_probe;
 use crate::core::fleet::Fleet;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, has_host};
@@ -93,26 +95,24 @@ impl SilenceCheck {
     /// also saves the time of that probe for the other workers.
     pub(super) fn from_plan(
         system: &dyn System,
-        plan: &FailoverPlan,
-        fleet: &Fleet,
-        drbd: &DrbdState,
-        fenced_and_silent: &[HostName],
+        job: &Job,
+        checked: &CheckedFailover<'_>,
     ) -> SilenceCheck {
         // The forced resources are those that may be used only because their absent hosts are said
         // to be dead. Without any, the start does not rely on that, and no host has to be checked.
-        let dead_hosts = if plan.dead_peer_resources.is_empty() {
-            Vec::new()
+        let dead_hosts = if checked.relies_on_dead_hosts() {
+            checked.plan.dead_hosts.clone()
         } else {
-            plan.dead_hosts.clone()
+            Vec::new()
         };
         let probed_at = system.now();
         last_probes::note_silence(system, &dead_hosts, probed_at);
         SilenceCheck {
-            us: fleet.here.host.clone(),
+            us: checked.fleet.here.host.clone(),
             dead_hosts,
-            fenced_and_silent: fenced_and_silent.to_vec(),
-            witnesses: fleet.witnesses().into_iter().cloned().collect(),
-            drbd_at_plan: drbd.clone(),
+            fenced_and_silent: job.silent.clone(),
+            witnesses: checked.fleet.witnesses().into_iter().cloned().collect(),
+            drbd_at_plan: checked.gate.host_state.drbd.clone(),
             last_silent_at: probed_at,
         }
     }

@@ -74,21 +74,16 @@ struct StartedDomu {
 
 /// Fails one domU over. No lock is held while the operator answers, so all checks are repeated
 /// afterwards.
-pub(super) fn run(
-    context: Context<'_>,
-    domu: &DomuName,
-    job: &Job,
-    cause: StartCause,
-) -> CommandResult {
-    let mut end = attempt_failover(context, domu, job, cause, CheckPass::First)?;
+pub(super) fn run(context: Context<'_>, domu: &DomuName, job: &Job) -> CommandResult {
+    let mut end = attempt_failover(context, domu, job, CheckPass::First)?;
     // There is nothing to start, but the operator may still declare the domU's absent hosts dead.
-    if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
+    if matches!(end, AttemptEnd::AlreadyRunning) && job.start_cause() == StartCause::Failover {
         return whole_host::declare_dead_for_running_domu(context, job, domu);
     }
     if let AttemptEnd::NeedsConfirmation(dead) = end {
         context.confirm(&output::question_whether_off(&dead))?;
         let pass = CheckPass::AfterConfirmation(dead);
-        end = attempt_failover(context, domu, job, cause, pass)?;
+        end = attempt_failover(context, domu, job, pass)?;
     }
     Ok(match end {
         AttemptEnd::Done(exit) => exit,
@@ -103,10 +98,9 @@ fn attempt_failover(
     context: Context<'_>,
     domu: &DomuName,
     job: &Job,
-    cause: StartCause,
     pass: CheckPass,
 ) -> CommandResult<AttemptEnd> {
-    let system = context.system;
+    let (system, cause) = (context.system, job.start_cause());
     // In a `failover ALL`, a queue keeps the order in which the domUs start.
     let queue_place = match &job.work {
         Work::DomuOfAll { after, .. } => Some(QueuePlace::join(context, domu, after)),
@@ -130,7 +124,7 @@ fn attempt_failover(
 
     // Check its disks and the other hosts.
     let config = find_config(context, &host_state, domu)?;
-    let checked = facts::check_failover(context, &host_state, &config, cause, job)?;
+    let checked = facts::check_failover(context, &host_state, &config, job)?;
     if job.voucher == Voucher::Nobody && checked.relies_on_dead_hosts() {
         let silent = checked.plan.dead_hosts.clone();
         let refusal = match silent.first().cloned() {
@@ -139,7 +133,9 @@ fn attempt_failover(
         };
         return Err(refusal.failure(domu, &[]));
     }
-    let queued = queue_place.map(|place| queued_start(context, job, place, &checked));
+    // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
+    let queued = queue_place
+        .map(|place| QueuedStart::new(place, SilenceCheck::from_plan(system, job, &checked)));
     if let CheckPass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&checked.plan, confirmed)
             .map_err(|refusal| refusal.failure(domu, &job.dead))?;
@@ -231,25 +227,6 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
     );
     let advice = OwnCommand::failover(name).as_fix_if(msg!("it should run"));
     Some(Failure::new(Exit::Usage, text).with_advice(advice.on(there.host)))
-}
-
-/// Prepares the wait in the queue of a `failover ALL`. That can be long, so the place in the queue
-/// gets a check that the dead hosts stay silent meanwhile.
-fn queued_start<'a>(
-    context: Context<'_>,
-    job: &Job,
-    place: QueuePlace<'a>,
-    checked: &CheckedFailover<'_>,
-) -> QueuedStart<'a> {
-    let drbd = &checked.gate.host_state.drbd;
-    let silence = SilenceCheck::from_plan(
-        context.system,
-        &checked.plan,
-        &checked.fleet,
-        drbd,
-        &job.silent,
-    );
-    QueuedStart::new(place, silence)
 }
 
 /// Starts the domU, and records the attempt in the history. If the start fails, the state entry is
