@@ -8,7 +8,7 @@
 //! was running already, `whole_host` makes one declaration for all [`named_and_running_domus`].
 
 use super::declare::save_declaration;
-use super::whole_host;
+use super::whole_host::ask::fleet_if_dead;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};
@@ -17,6 +17,7 @@ use crate::core::words::names::{DomuName, HostName, add_host, has_host};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
+use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::dead_hosts;
 
 /// Declares these hosts dead for every running domU except `started`, whose failover has just made
@@ -32,14 +33,17 @@ pub(super) fn declare_dead_for_other_domus(
     if hosts.is_empty() {
         return;
     }
-    let Ok(fleet) = whole_host::ask_fleet_about_dead_hosts(context, &hosts) else {
+    let Ok(host_state) = inspect_host(context) else {
+        return;
+    };
+    // The hosts are asked again, because one may have come back since the failover.
+    let Some(fleet) = fleet_if_dead(context, &host_state, &hosts) else {
         return;
     };
     // The answers show which domUs really run.
     let mut domus = running_domus(context, &fleet);
     domus.retain(|domu| domu.name != *started && would_wait_for_any(domu, &hosts));
-    // The hosts were asked again just now, and one may have come back since the failover.
-    if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
+    if !domus.is_empty() {
         // This is the declaration that `failover ALL` would make for just these domUs. They run
         // already, so none is an orphan.
         let no_orphans = Orphans::default();

@@ -259,11 +259,7 @@ fn ask_and_refuse_needed(context: Context<'_>, host: &HostName) -> CommandResult
 /// Asks all hosts, and has each probe the dead ones. A refused login is a sign of life too.
 pub(crate) fn ask_about_dead(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
     let here = own_inventory::inspect(context, &InventoryScope::default(), None)?;
-    let request = FleetRequest {
-        said_to_be_dead: all_dead.to_vec(),
-        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
-    };
-    Ok(fleet::ask(context.system, here, &request, all_dead))
+    Ok(fleet::ask_about_dead(context.system, here, all_dead))
 }
 
 /// Asks all hosts, and refuses if one of the dead ones answers, or might if it could be asked.

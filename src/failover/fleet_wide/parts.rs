@@ -67,11 +67,7 @@ pub(in crate::failover) fn run_part(
     }
     // The other parts do not take the caller's word either.
     let host_state = whole_host::inspect_with_copies(context)?;
-    let (job, fleet) = &ask::survey(
-        context,
-        job,
-        ask::inventory_for_failover(context, &host_state)?,
-    )?;
+    let (job, fleet) = &ask::survey(context, job, &host_state)?;
     let selection = select::find_orphans(context, job, fleet);
     if *part == Part::Prepare {
         declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);

@@ -19,24 +19,17 @@ use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use std::slice;
 
-/// Asks all hosts, and refuses if a dead one shows a sign of life.
-pub(crate) fn ask_fleet_about_dead_hosts(
+/// Asks all hosts. `None` unless each of the `dead` ones may be dead.
+pub(crate) fn fleet_if_dead(
     context: Context<'_>,
+    host_state: &HostState,
     dead: &[HostName],
-) -> CommandResult<Fleet> {
-    ask_fleet_with_host_state(context, inspect_host(context)?, dead)
-}
-
-/// Like `ask_fleet_about_dead_hosts`, with the state of this host already read.
-pub(crate) fn ask_fleet_with_host_state(
-    context: Context<'_>,
-    host_state: HostState,
-    dead: &[HostName],
-) -> CommandResult<Fleet> {
-    let here = inventory_for_failover(context, &host_state)?;
-    let fleet = ask_all_about(context, here, dead);
-    check_are_down(context, &fleet, dead)?;
-    Ok(fleet)
+) -> Option<Fleet> {
+    let here = inventory_for_failover(context, host_state).ok()?;
+    let fleet = fleet::ask_about_dead(context.system, here, dead);
+    check_are_down(context, &fleet, dead).ok()?;
+    let may_all_be_dead = dead.iter().all(|host| fleet.may_be_dead(host));
+    may_all_be_dead.then_some(fleet)
 }
 
 pub(crate) fn inventory_for_failover(
@@ -50,13 +43,14 @@ pub(crate) fn inventory_for_failover(
     Ok(here)
 }
 
-/// Like `ask_fleet_about_dead_hosts`, for the hosts of a job. Also returns the job with what the
-/// answers and the cluster add to it.
+/// Asks all hosts, and refuses if a dead one shows a sign of life. Also returns the job with what
+/// the answers and the cluster add to it.
 pub(in crate::failover) fn survey(
     context: Context<'_>,
     job: &Job,
-    here: Inventory,
+    host_state: &HostState,
 ) -> CommandResult<(Job, Fleet)> {
+    let here = inventory_for_failover(context, host_state)?;
     let (job, fleet) = ask_for_job(context, job, here)?;
     check_are_lost(context, &job, &fleet)?;
     Ok((job, fleet))
@@ -122,7 +116,7 @@ fn survey_after_fence(
     {
         add_host(&mut offline, &node.name);
     }
-    let fleet = ask_all_about(context, here, &offline);
+    let fleet = fleet::ask_about_dead(system, here, &offline);
     if let Some(no_answer) = fleet
         .no_answer(job.host())
         .filter(|it| it.may_have_responded())
@@ -155,17 +149,6 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
     Ok(())
 }
 
-/// Asks all hosts, and has each probe the dead ones.
-pub(crate) fn ask_all_about(context: Context<'_>, here: Inventory, dead: &[HostName]) -> Fleet {
-    // No domU is named, so the request is about all. The hosts are contacted even without a
-    // migration key, because a refused login is a sign of life too.
-    let request = FleetRequest {
-        said_to_be_dead: dead.to_vec(),
-        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
-    };
-    fleet::ask(context.system, here, &request, dead)
-}
-
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
 pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
@@ -176,8 +159,7 @@ pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> boo
                 return false;
             }
         };
-        let asked = ask_fleet_with_host_state(context, host_state, slice::from_ref(host));
-        if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
+        if fleet_if_dead(context, &host_state, slice::from_ref(host)).is_none() {
             context.warn(msg!(
                 "{} has responded, so it does not count as dead.",
                 host

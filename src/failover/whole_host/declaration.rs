@@ -3,7 +3,7 @@
 //! If domUs are started, the operator's consent to that confirms the declaration too
 //! ([`declare_after_starts`]). Otherwise it gets a question of its own ([`declare_if_confirmed`]).
 
-use super::ask::{ask_fleet_with_host_state, may_still_be_dead};
+use super::ask::{fleet_if_dead, may_still_be_dead};
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
@@ -109,13 +109,10 @@ pub(crate) fn declare_dead_for_running_domu(
         let host_state = inspect_host(context)?;
         // A host that shows a sign of life is not declared dead. That is no failure, because the
         // domU runs.
-        let Ok(fleet) = ask_fleet_with_host_state(context, host_state, slice::from_ref(&dead))
-        else {
+        let Some(fleet) = fleet_if_dead(context, &host_state, slice::from_ref(&dead)) else {
             continue;
         };
-        if !fleet.may_be_dead(&dead)
-            || cluster_checks::heard_by_cluster(context.system, slice::from_ref(&dead)).is_some()
-        {
+        if cluster_checks::heard_by_cluster(context.system, slice::from_ref(&dead)).is_some() {
             continue;
         }
         for warning in fleet.unasked_host_warnings(slice::from_ref(&dead)) {

@@ -14,7 +14,6 @@ pub(super) mod select;
 pub(super) mod start;
 pub(super) mod workers;
 
-pub(super) use ask::ask_fleet_about_dead_hosts;
 pub(super) use declaration::declare_dead_for_running_domu;
 pub(super) use select::{OrphanSelection, orphans_ready_on};
 
@@ -38,11 +37,7 @@ pub(super) fn run(
         toolstack: Some(host_state.toolstack),
         ..context
     };
-    let (job, fleet) = &ask::survey(
-        context,
-        job,
-        ask::inventory_for_failover(context, &host_state)?,
-    )?;
+    let (job, fleet) = &ask::survey(context, job, &host_state)?;
     let selection = select::select_orphans(context, job, fleet)?;
     report::report_findings(context, job, &selection, result);
     if selection.orphans.has_no_wanted_domu() && selection.pacemaker_orphans.has_no_wanted_domu() {

@@ -61,6 +61,17 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     Ok(fleet)
 }
 
+/// Asks all hosts, and has each probe the dead ones.
+pub(crate) fn ask_about_dead(system: &dyn System, here: Inventory, dead: &[HostName]) -> Fleet {
+    // No domU is named, so the request is about all. The hosts are contacted even without a
+    // migration key, because a refused login is a sign of life too.
+    let request = FleetRequest {
+        said_to_be_dead: dead.to_vec(),
+        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
+    };
+    ask(system, here, &request, dead)
+}
+
 /// Asks the hosts with the disks of a domU about it, and all hosts only if none of those has it.
 pub(crate) fn locate(context: Context<'_>, domu: &DomuName) -> Result<Fleet, InspectError> {
     let domus = slice::from_ref(domu);
