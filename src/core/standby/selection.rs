@@ -7,6 +7,7 @@
 //! running.
 
 use crate::core::domu_config::rivals::UsedDisks;
+use crate::core::inventory::Inventory;
 use crate::core::stored::domu_list::other_owners_of;
 use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::words::advice::Note;
@@ -201,6 +202,13 @@ pub(crate) fn start_order<'a>(
         Some(record) => (!record.starts_at_boot, &record.config_file_name),
         None => (false, local_file),
     }
+}
+
+/// The [`start_order`] by the lists and the config file that this host has.
+pub(crate) fn start_order_on<'a>(host: &'a Inventory, domu: &DomuName) -> (bool, &'a str) {
+    let path = host.config(domu).map_or("", |config| &config.path);
+    let file = path.rsplit('/').next().unwrap_or_default();
+    start_order(&host.received_lists, domu, file)
 }
 
 impl SkipReason {

@@ -10,6 +10,7 @@ use super::declaration::{declare_after_starts, declare_if_confirmed, prepare};
 use super::select::{OrphanSelection, orphans_ready_on, orphans_uncertain_on};
 use super::workers::run_failovers;
 use crate::core::fleet::Activity;
+use crate::core::standby::selection::start_order_on;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::names::{DomuName, HostName, join};
@@ -87,7 +88,7 @@ fn choose_orphans(
     if job.is_unattended() {
         leave_to_busy_hosts(&mut chosen, selection);
     }
-    by_lists::sort_as_at_boot(&mut chosen, fleet);
+    chosen.sort_by_cached_key(|domu| start_order_on(&fleet.here, domu));
     OrphanChoice {
         chosen,
         uncertain_chosen,

@@ -11,7 +11,7 @@ use super::start_host::{OldData, oldest_state};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::capacity::DomuStartNeeds;
-use crate::core::standby::selection::start_order;
+use crate::core::standby::selection::start_order_on;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, unique};
@@ -210,14 +210,10 @@ impl<'a> Domu<'a> {
     ) -> Option<RoomRequest> {
         hosts.sort();
         let inventory = self.inventory_for_failover(hosts.first()?)?;
-        let lists = &inventory.received_lists;
-        let path = inventory
-            .config(&self.name)
-            .map_or("", |config| &config.path);
-        let file = path.rsplit('/').next().unwrap_or_default();
-        let (comes_last, file) = start_order(lists, &self.name, file);
+        let (comes_last, file) = start_order_on(inventory, &self.name);
 
-        let records = lists
+        let records = inventory
+            .received_lists
             .values()
             .filter_map(|list| list.current_record(&self.name));
         let entry_hosts: Vec<&HostName> = records
