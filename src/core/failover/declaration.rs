@@ -14,7 +14,6 @@
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
-use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::placement::is_home_dead;
 use crate::core::stored::dead_host::DeadHost;
@@ -74,30 +73,6 @@ pub(crate) struct Declaration {
     pub is_unattended: bool,
 }
 
-/// Whether a domU is down after the death of the hosts, and what is known of its data here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum DomuAfterDeath {
-    /// It runs on a host that has answered, or does not depend on a dead host.
-    NoOrphan,
-    /// It is left down, and its newest data is here.
-    LeftDownWithNewestData,
-    /// It is any other orphan. Only its own failover judges whether the data here will do.
-    DownWithUnprovedData,
-}
-
-impl DomuAfterDeath {
-    fn of(domu: &Domu<'_>, orphans: &Orphans, dead: &[HostName]) -> DomuAfterDeath {
-        let is_left_down = orphans.counts_as_stopped_on_purpose(&domu.name);
-        if is_left_down && is_newest_here(domu, dead) {
-            DomuAfterDeath::LeftDownWithNewestData
-        } else if is_left_down || orphans.names_except_off().any(|name| *name == domu.name) {
-            DomuAfterDeath::DownWithUnprovedData
-        } else {
-            DomuAfterDeath::NoOrphan
-        }
-    }
-}
-
 impl Declaration {
     /// The declaration for `failover ALL`. `domus` are all domUs, including the `orphans`, but
     /// without those of `--except` and those of a cluster.
@@ -119,14 +94,17 @@ impl Declaration {
 
     /// Adds everything that follows for one domU from the death of the hosts.
     fn add_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, orphans: &Orphans) {
-        match DomuAfterDeath::of(domu, orphans, &self.hosts) {
-            DomuAfterDeath::NoOrphan => self.cover_disks_of(domu),
-            DomuAfterDeath::LeftDownWithNewestData => {
-                self.cover_disks_of(domu);
-                self.take_over_domu_left_down(domu);
-                self.add_domu_left_down(fleet, domu);
-            }
-            DomuAfterDeath::DownWithUnprovedData => self.leave_out_disks_of(domu),
+        let is_left_down = orphans.counts_as_stopped_on_purpose(&domu.name);
+        if is_left_down && is_newest_here(domu, &self.hosts) {
+            self.cover_disks_of(domu);
+            self.take_over_domu_left_down(domu);
+            self.add_domu_left_down(fleet, domu);
+        } else if is_left_down || orphans.names_except_off().any(|name| *name == domu.name) {
+            // It is any other orphan. Only its own failover judges whether the data here will do.
+            self.leave_out_disks_of(domu);
+        } else {
+            // It runs on a host that has answered, or does not depend on a dead host.
+            self.cover_disks_of(domu);
         }
         if let Some(runner) = domu.current_host() {
             if has_interrupted_migration(runner, &self.hosts) {
@@ -161,7 +139,8 @@ impl Declaration {
     /// Lets the runner take the domU over if its home is dead, so that the runner starts it at
     /// boot. If it is unclear whether the home is dead, the operator is warned instead.
     fn take_over_running_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, runner: &DomuOnHost<'_>) {
-        let config = config_on(fleet, runner.host, &domu.name);
+        let there = fleet.inventory_of(runner.host);
+        let config = there.and_then(|it| it.config(&domu.name));
         let path = config.map(|config| config.path.as_str());
         if is_home_dead(domu.home(), path, &self.hosts) {
             self.takeovers
@@ -328,10 +307,6 @@ fn saved_declaration<'a>(
 fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
     let mut dead = domu.disks().flat_map(|disk| &disk.dead_hosts);
     dead.any(|dead| dead.same_host(host))
-}
-
-fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a ConfigSummary> {
-    fleet.inventory_of(host)?.config(domu)
 }
 
 /// Whether this host could start the domU, and nothing hints at newer data elsewhere. Only then may
