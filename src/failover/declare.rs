@@ -106,7 +106,7 @@ pub(super) fn save_declaration(
         }
         system.log(&format!("{host} was called dead"));
         let text = describe_declaration(declaration, host, uncovered);
-        context.console.print_message(To::Warning, &text);
+        context.warn(text);
     }
     exit
 }

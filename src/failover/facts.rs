@@ -5,7 +5,7 @@ use super::cluster_checks;
 use super::silence;
 use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::{Domu, Fleet, NoAnswerKind};
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -191,17 +191,13 @@ fn check_is_not_retired(system: &dyn System, fleet: &Fleet) -> Result<(), Note> 
     if !fleet.witnesses().is_empty() {
         return Ok(());
     }
-    for asked in fleet.others.iter().chain(&fleet.unrelated_hosts) {
-        let is_denied = asked
-            .answer
-            .as_ref()
-            .is_err_and(|it| it.kind == NoAnswerKind::KeyDenied);
-        if is_denied && ssh::rights_of_peer(system, &asked.host) == Some(KeyRights::Fleet) {
+    for host in fleet.hosts_that_deny_the_key() {
+        if ssh::rights_of_peer(system, &host) == Some(KeyRights::Fleet) {
             let what = msg!(
                 "{} denies the key of this host, as after a retirement, and may have the disks by now",
-                asked.host
+                host
             );
-            let setup = OwnCommand::Setup(asked.host.as_str());
+            let setup = OwnCommand::Setup(host.as_str());
             return Err(Note::new(
                 what,
                 [setup.as_fix_if(msg!("this host is still in the fleet"))],

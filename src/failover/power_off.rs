@@ -10,7 +10,6 @@ use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::{HostName, join};
 use crate::failover::job::Job;
@@ -60,14 +59,13 @@ pub(super) fn run(
 ) -> CommandResult<()> {
     let dead = job.host();
     let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(job));
-    let all_dead = job.dead.clone();
     let table = power::read_table(context.system).map_err(by_hand)?;
     let mut ways_of_dead = Vec::new();
-    for host in &all_dead {
+    for host in &job.dead {
         ways_of_dead.push((host, power::ways_of(&table, host).map_err(by_hand)?));
     }
 
-    let (mut guard, fleet) = Guard::for_dead(context, &table, &all_dead)?;
+    let (mut guard, fleet) = Guard::for_dead(context, &table, &job.dead)?;
     // An error in the command must come before the power is cut, not after it.
     fleet::check_except_option(context, &job.except, KnownNames::InFleet(&fleet), |_| true)?;
     let mut silence_limit = SILENCE_LIMIT;
@@ -110,7 +108,7 @@ pub(super) fn run(
             return Err(by_hand(failed(text)));
         }
     }
-    wait_for_silence(context, &fleet, &all_dead, silence_limit)?;
+    wait_for_silence(context, &fleet, &job.dead, silence_limit)?;
     run_for_host(context, &confirmed(job, &victims), result)
         .map_err(|failure| power::after_switching(failure, dead))?;
     if power::exit_after_switching(result.exit()) != result.exit() {
@@ -165,17 +163,12 @@ fn confirmed(job: &Job, victims: &[Victim<'_>]) -> Job {
 
 /// The same failover on the operator's word.
 fn advice_with_reason(job: &Job) -> Advice {
-    let command = OwnCommand::FailoverAll {
-        host: job.host(),
-        dead: job.also_dead(),
-        except: &job.except,
-        fleet: job.is_for_fleet(),
-        reason: None,
+    let condition = if job.also_dead().is_empty() {
+        msg!("you have made sure that it is off")
+    } else {
+        msg!("you have made sure that all of them are off")
     };
-    if job.also_dead().is_empty() {
-        return command.as_fix_if(msg!("you have made sure that it is off"));
-    }
-    command.as_fix_if(msg!("you have made sure that all of them are off"))
+    Advice::If(condition, report::commands::failover_all_command(job))
 }
 
 /// For a switch that is off already. It has not been seen to cut anything, so the failover rests on

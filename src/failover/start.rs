@@ -23,7 +23,7 @@ use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::{StartResult, Starter};
-use crate::system::{SleepEnd, To};
+use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// Starts the domU, unless DRBD has changed since the checks.
@@ -152,7 +152,7 @@ fn wait_for_possible_reboot(
         return Ok(());
     }
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");
-    context.console.print_message(To::Err, &text);
+    context.err(text);
     if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
         return Err(cancelled());
     }

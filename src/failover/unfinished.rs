@@ -10,7 +10,6 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::leftover_migration_domain;
 use crate::msg;
-use crate::system::To;
 
 /// Ends the process that receives the domU and then destroys the domain, in that order so that the
 /// process cannot start it. Call this only after all checks that the other host is dead.
@@ -33,6 +32,6 @@ pub(super) fn remove_migration_leftovers(
         domain.name,
         domain.id
     );
-    context.console.print_message(To::Err, &text);
+    context.err(text);
     Ok(())
 }

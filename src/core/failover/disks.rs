@@ -3,8 +3,8 @@
 //! [`permit`] and [`check_missed_writes`] can refuse the failover of a domU. The other functions
 //! word the warnings that the operator reads before confirming it.
 //!
-//! The data of a disk here is the newest ([`is_newest`]), may be the newest ([`may_be_newest`]), or
-//! is older. What is good enough depends on who asks:
+//! The data of a disk here is the newest ([`is_newest`]), may be the newest (it is UpToDate or
+//! Consistent), or is older. What is good enough depends on who asks:
 //!
 //! * `failover DOMU` names the domU, and may start it even from older data, after a warning.
 //! * Any other failover, such as `failover ALL`, needs the newest data. With the operator's
@@ -66,12 +66,6 @@ fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
     // long another host goes on without it.
     is_up_to_date && !disk.is_suspect_as_standalone() && !is_outdated
-}
-
-/// Whether the data here may be the newest: each volume is UpToDate or Consistent.
-fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
-    let mut volumes = disk.replica.volumes.iter();
-    volumes.all(|volume| volume.disk.may_be_newest())
 }
 
 /// Turns the gate's decision against a start into the refusal of the failover.
@@ -227,7 +221,7 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
             name
         )
-    } else if may_be_newest(disk) {
+    } else if replica.may_be_newest() {
         msg!(
             "WARNING: the data of {} here may be older than on the dead host.",
             name

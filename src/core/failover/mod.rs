@@ -233,8 +233,7 @@ pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
     confirmed: &[HostName],
 ) -> Result<(), FailoverRefusal> {
-    let is_confirmed = |host: &HostName| confirmed.iter().any(|other| other.same_host(host));
-    if plan.dead_hosts.iter().all(is_confirmed) {
+    if plan.dead_hosts.iter().all(|host| has_host(confirmed, host)) {
         Ok(())
     } else {
         Err(FailoverRefusal::DrbdChanged)

@@ -11,7 +11,7 @@ pub(crate) mod agent;
 pub(crate) mod table;
 
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, unique};
+use crate::core::words::names::{HostName, join, unique};
 use crate::msg;
 use std::{fmt, ptr};
 
@@ -301,8 +301,7 @@ pub(crate) fn has_power(readings: &[WayReading<'_>]) -> Option<bool> {
 
 impl fmt::Display for Way {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let switches: Vec<String> = self.switches.iter().map(Switch::to_string).collect();
-        f.write_str(&switches.join(" + "))
+        f.write_str(&join(&self.switches, " + "))
     }
 }
 

@@ -39,36 +39,33 @@ pub(super) fn print_warnings(
 ) {
     let (plan, planned) = (&checked.plan, checked.planned_start());
     let in_fleet = &checked.domu_in_fleet();
-    let (console, domu) = (context.console, &in_fleet.name);
+    let domu = &in_fleet.name;
     for warning in &plan.warnings {
-        console.print_message(To::Warning, warning);
+        context.warn(warning.clone());
     }
     for warning in local_disks::warnings(&planned.disks) {
-        console.print_message(To::Warning, &warning);
+        context.warn(warning);
     }
     // The next warnings are printed as errors, so that they get past the `--quiet` with which
     // `failover ALL` runs this.
     if let Some(warning) = &checked.cluster_warning {
-        console.print_message(To::Err, warning);
+        context.err(warning.clone());
     }
     for doubt in unique(plan.permit.doubts().iter().chain(old_data)) {
-        console.print_message(To::Err, &doubt.warning());
+        context.err(doubt.warning());
     }
     for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
         let text = msg!("Warning: {}: {}", domu, lost.describe(us));
-        console.print_with_advice(To::Err, &text, &[lost.advice()], 2);
+        context.print_with_advice(To::Err, &text, &[lost.advice()]);
     }
     if let Some(text) = by_lists::other_disks_warning(in_fleet) {
-        console.print_message(To::Err, &text);
+        context.err(text);
     }
     if let Some(origin) = config_copies::notice_about_origin(context, domu, &planned.path) {
-        console.print_message(To::Err, &origin);
+        context.err(origin);
     }
     if let Some(mark) = in_fleet.stop_mark().filter(|mark| mark.off) {
-        console.print_message(
-            To::Warning,
-            &msg!("Warning: {} was {}", domu, mark.describe()),
-        );
+        context.warn(msg!("Warning: {} was {}", domu, mark.describe()));
     }
 }
 
@@ -78,7 +75,7 @@ pub(super) fn print_dry_run(context: Context<'_>, domu: &DomuName, us: &HostName
         domu,
         us
     );
-    context.console.print_message(To::Out, &text);
+    context.out(text);
 }
 
 /// Says that the domU runs, with the `warning` of its start, which may be empty.
@@ -89,13 +86,12 @@ pub(super) fn print_success(
     warning: &Message,
     reminder: Option<Message>,
 ) {
-    let console = context.console;
     if !warning.is_empty() {
-        console.print_message(To::Err, &msg!("{}: {}", domu, warning));
+        context.err(msg!("{}: {}", domu, warning));
     }
-    console.print_message(To::Out, &msg!("{} is now running on {}.", domu, us));
+    context.out(msg!("{} is now running on {}.", domu, us));
     if let Some(reminder) = reminder {
-        console.print_message(To::Warning, &reminder);
+        context.warn(reminder);
     }
 }
 
@@ -152,13 +148,11 @@ pub(super) fn name_others_still_down(
 /// `recover`, so the operator is reminded of that.
 pub(super) fn print_already_running(context: Context<'_>, here: &DomuSnapshot) {
     let text = msg!("{} is already running on {}.", here.domu, here.host);
-    context.console.print_message(To::Out, &text);
+    context.out(text);
     if let Some(entry) = &here.state_entry
         && entry.state != MigrationState::Visiting
     {
-        context
-            .console
-            .print_message(To::Err, &recover_reminder(entry));
+        context.err(recover_reminder(entry));
     }
 }
 

@@ -276,7 +276,7 @@ pub(super) fn print_nothing_to_start(
             join(selection.all_dead, ", ")
         )
     };
-    context.console.print_message(To::Out, &text);
+    context.out(text);
 }
 
 /// Names the domUs that each host is about to start, and what can be lost by that.
@@ -298,7 +298,7 @@ pub(super) fn print_risks(
     );
     // With `--power-off` the hosts are off, and their risks were told before that. So are fenced ones.
     if job.voucher == Voucher::Person {
-        context.console.print_message(To::Err, &text);
+        context.err(text);
     }
     let named: Vec<_> = shares
         .iter()
@@ -312,10 +312,10 @@ pub(super) fn print_risks(
         on_targets.flat_map(|on_host| unasked_tiebreaker_warnings(fleet, on_host));
     let protocol_warnings = disks.clone().filter_map(async_protocol_warning);
     for text in unique(tiebreaker_warnings.chain(protocol_warnings)) {
-        context.console.print_message(To::Err, &text);
+        context.err(text);
     }
     if let Some(text) = quorum_warning(disks) {
-        context.console.print_message(To::Err, &text);
+        context.err(text);
     }
     warn_of_old_data(context, job, fleet, maybe_old);
     // A replica that nobody could outdate stays UpToDate, however long it has missed writes.

@@ -20,7 +20,6 @@ use crate::failover::whole_host::orphans_ready_on;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
-use crate::system::console::ADVICE_INDENT;
 
 /// Names the domUs that are left to Pacemaker, if there are any.
 pub(in crate::failover) fn report_pacemaker_domus(
@@ -185,7 +184,6 @@ fn report_unstartable(
     if domus.is_empty() {
         return;
     }
-    let console = context.console;
     let text = msg!(
         "No host that answers has the config and usable disks of: {}",
         join(&domus, ", ")
@@ -199,7 +197,7 @@ fn report_unstartable(
     }
     splits.dedup();
     for note in splits {
-        console.print_with_advice(To::Err, &note.what, &note.advice, ADVICE_INDENT);
+        context.print_with_advice(To::Err, &note.what, &note.advice);
     }
 }
 

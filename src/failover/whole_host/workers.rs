@@ -16,7 +16,7 @@ use crate::failover::views;
 use crate::host::context::Context;
 use crate::host::store::last_probes;
 use crate::msg;
-use crate::system::{To, WorkerEvent};
+use crate::system::WorkerEvent;
 use std::slice;
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ pub(crate) fn run_failovers(
                 } else {
                     msg!("{} is now running on {}.", domu, us)
                 };
-                context.console.print_message(To::Out, &text);
+                context.out(text);
             }
             None
         }
