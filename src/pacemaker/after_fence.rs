@@ -44,13 +44,6 @@ pub(super) fn is_running(system: &dyn System) -> bool {
     system.lock_holder(LOCK).is_some()
 }
 
-pub(super) fn spawn(context: Context<'_>) -> Result<(), Message> {
-    let mut argv = vec!["hosts".to_string(), ACTION.to_string()];
-    argv.extend(context.common_options());
-    let spawned = context.system.spawn_daemon(&argv);
-    spawned.map_err(|why| Message::plain(why.to_string()))
-}
-
 pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     let system = context.system;
     let us = hostname::host(system)?;

@@ -53,7 +53,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "monitor" if !fences::is_watching(system) => return OcfExit::NotRunning as i32,
         "monitor" => monitor(context),
         // A fence stops the resource on its host, so this comes at once.
-        "notify" if is_after_stop(context) => after_fence::spawn(context),
+        "notify" if is_after_stop(context) => spawn(context, after_fence::ACTION),
         "notify" => Ok(()),
         after_fence::ACTION => after_fence::run(context),
         switches::ACTION => power::checks::ask_due(system),
@@ -63,6 +63,14 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         system.log(&format!("hosts {action}: {}", why.english()));
     }
     OcfExit::Success as i32
+}
+
+/// Runs an action of this agent in the background.
+pub(super) fn spawn(context: Context<'_>, action: &str) -> Result<(), Message> {
+    let mut argv = vec!["hosts".to_string(), action.to_string()];
+    argv.extend(context.common_options());
+    let spawned = context.system.spawn_daemon(&argv);
+    spawned.map_err(|why| Message::plain(why.to_string()))
 }
 
 fn is_after_stop(context: Context<'_>) -> bool {
@@ -87,10 +95,10 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     if after_fence::is_running(system) {
         // That process may be busy for minutes with an earlier death.
         if stalls.iter().any(|it| it.waits_only_for_dead(&status, &[])) {
-            after_fence::spawn(context)?;
+            spawn(context, after_fence::ACTION)?;
         }
     } else if others_fenced || !stalls.is_empty() {
-        after_fence::spawn(context)?;
+        spawn(context, after_fence::ACTION)?;
     } else {
         fences::save(system, &[])?;
     }

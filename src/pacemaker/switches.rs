@@ -18,11 +18,9 @@ pub(super) fn monitor(context: Context<'_>, us: &HostName, status: &ClusterStatu
     {
         let _ = failed_fence(&node.name).remove(system);
     }
-    if checks::is_any_due(system, us, status) {
-        let mut argv = vec!["hosts".to_string(), ACTION.to_string()];
-        argv.extend(context.common_options());
-        if let Err(why) = system.spawn_daemon(&argv) {
-            system.log(&format!("hosts {ACTION}: {why}"));
-        }
+    if checks::is_any_due(system, us, status)
+        && let Err(why) = super::hosts::spawn(context, ACTION)
+    {
+        system.log(&format!("hosts {ACTION}: {}", why.english()));
     }
 }
