@@ -139,7 +139,7 @@ pub(crate) fn sync(
     address: &HostName,
 ) -> Result<(), Message> {
     let peer = RemoteHost::new(system, &here.host, address);
-    sync_config(system, &peer, here, there, address).map_err(|error| error.message())?;
+    sync_config(system, &peer, here, there).map_err(|error| error.message())?;
     sync_stop_mark(system, &peer, here, there)
 }
 
@@ -149,15 +149,14 @@ fn sync_config(
     peer: &RemoteHost<'_>,
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
-    address: &HostName,
 ) -> Result<(), PeerError> {
     match configs::needed_update(here, there) {
         // The peer has no config, or a copy that differs.
-        Some(ConfigUpdate::Copy) => send_to(system, here, there, address)?,
+        Some(ConfigUpdate::Copy) => send_to(system, here, there, &peer.host)?,
         // The peer has a file of the operator that differs. That stays its config, so only its note
         // of the last config that it has received changes.
         Some(ConfigUpdate::Offer) => {
-            let sent = transmit(system, here, there, address)?;
+            let sent = transmit(system, here, there, &peer.host)?;
             there.notes.get_or_insert_default().config = sent.map(|config_here| ReceivedConfig {
                 from: here.host.clone(),
                 since: Moment::from(system.now()),

@@ -176,7 +176,6 @@ fn send_own_list(
     if standbys.is_empty() {
         return domu_lists::save_own(system, &own);
     }
-    end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
     let (list, texts) = own_list::build(system, host_state, &own.list)?;
     own.list = list;
     // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide
