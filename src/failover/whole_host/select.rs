@@ -71,7 +71,7 @@ pub(crate) fn find_orphans<'a>(
         .iter()
         .partition(|domu| managed_by_pacemaker.contains(&domu.name));
     let pacemaker_orphans = Orphans::of(pacemaker_domus, all_dead);
-    let orphans = Orphans::of(other_domus.iter().copied(), all_dead);
+    let mut orphans = Orphans::of(other_domus.iter().copied(), all_dead);
 
     let hosts = hosts_to_declare(context, fleet, all_dead);
     let declaration = Declaration {
@@ -81,21 +81,18 @@ pub(crate) fn find_orphans<'a>(
 
     // The declaration must know all orphans. But each death has its own failover, and starts a
     // domU only once.
-    let (mut open, mut down_again) = (Vec::new(), Vec::new());
-    for domu in other_domus
-        .into_iter()
-        .filter(|domu| !job.is_unattended() || domu.is_orphan(failed))
-    {
-        if job.is_unattended()
-            && !orphans.counts_as_stopped_on_purpose(&domu.name)
-            && is_down_again(job, domu)
-        {
-            down_again.push(domu.name.clone());
-        } else {
-            open.push(domu);
+    let mut down_again = Vec::new();
+    if job.is_unattended() {
+        let mut open = Vec::new();
+        for domu in other_domus.into_iter().filter(|it| it.is_orphan(failed)) {
+            if !orphans.counts_as_stopped_on_purpose(&domu.name) && is_down_again(job, domu) {
+                down_again.push(domu.name.clone());
+            } else {
+                open.push(domu);
+            }
         }
+        orphans = Orphans::of(open, all_dead);
     }
-    let orphans = Orphans::of(open, all_dead);
 
     let mut excepted = job.except.clone();
     excepted.retain(|domu| may_be_orphan(&fleet.domu(domu), failed));
