@@ -83,18 +83,6 @@ pub(super) fn save_declaration(
             domus: declaration.domus.clone(),
             overruled_record: None,
         };
-        // The cluster may know of the death only from the operator, whose word stays on record.
-        if declaration.is_unattended
-            && let Some(earlier) = dead_hosts::read(system)
-                .into_iter()
-                .find(|it| it.host.same_host(host))
-        {
-            dead = DeadHost {
-                disks: dead.disks,
-                domus: dead.domus,
-                ..earlier
-            };
-        }
         dead.overruled_record = remembered_fleet::read(system).serial_if_mutual(&dead, us);
         abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
         let is_in_cluster =

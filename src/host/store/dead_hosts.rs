@@ -25,16 +25,14 @@ pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     RECORD.known_entries(system)
 }
 
-/// Saves a declaration. If there is one about that host already, the new time, author and reason
-/// replace the old ones, and the result covers the disks and domUs of both.
+/// Saves a declaration. If there is one about that host already, its time, author and reason stay
+/// on record, and the result covers the disks and domUs of both.
 pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Result<(), Message> {
     let add = |declarations: &mut Vec<DeadHost>| match declarations
         .iter_mut()
         .find(|known| known.host.same_host(&new.host))
     {
         Some(known) => {
-            (known.since, known.declared_by, known.reason) =
-                (new.since, new.declared_by, new.reason);
             known.overruled_record = known.overruled_record.max(new.overruled_record);
             known.disks.extend(new.disks);
             known.domus = unique([&known.domus[..], &new.domus].concat());
