@@ -160,21 +160,15 @@ fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bo
 }
 
 /// The decision about a domU that `xen-migrate stop` has stopped. If the mark cannot be read, it
-/// may be that of a `stop`, so the start waits. `obstacle` would refuse the operator's start too.
-pub(super) fn stopped_on_purpose(
-    facts: &StartFacts<'_>,
-    obstacle: Option<&Note>,
-) -> Option<Decision> {
+/// may be that of a `stop`, so the start waits.
+pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
     // The mark holds back only the automatic starts: at boot, and by the daemon.
     if !facts.cause.is_blocked_by_stop_mark() {
         return None;
     }
     match &facts.placement.desired_state {
         DesiredState::Off(mark) => Some(Decision::LeftAlone(NoStartReason {
-            evidence: match obstacle {
-                Some(_) => mark.describe().into(),
-                None => note_with_start_advice(mark.describe(), facts.domu),
-            },
+            evidence: note_with_start_advice(mark.describe(), facts.domu),
             // It is meant to be down, so nothing needs to be repaired.
             is_healthy: true,
             is_stopped_on_purpose: true,

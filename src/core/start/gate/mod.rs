@@ -121,12 +121,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
         Ok(_) => true,
         Err(decision) => decision.yields_to_stop_mark(),
     };
-    let doubt = doubts::objection(facts);
-    let obstacle = match &local_result {
-        Err(Decision::Wait(why)) if facts.lock_holder.is_none() => Some(why),
-        _ => facts.why_host_takes_no_domus.as_ref().or(doubt.as_ref()),
-    };
-    if may_report_stop && let Some(stopped) = elsewhere::stopped_on_purpose(facts, obstacle) {
+    if may_report_stop && let Some(stopped) = elsewhere::stopped_on_purpose(facts) {
         return Err(stopped);
     }
     let permit = local_result?;
@@ -136,7 +131,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
         return Err(decision);
     }
     // The domU belongs here, but a disk may not hold its current data.
-    let wrong_disk = doubt
+    let wrong_disk = doubts::objection(facts)
         .or_else(|| shared::other_disk_elsewhere(facts))
         .or_else(|| shared::disk_replaced_elsewhere(facts))
         .or_else(|| local_disks::objection(facts));
