@@ -1,6 +1,7 @@
 //! The input of the gate: what this host shows of a domU, and what the other hosts have answered.
 
 use crate::core::drbd::generation::DataGeneration;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -112,6 +113,14 @@ impl<'a> StartFacts<'a> {
     pub(in crate::core::start) fn replica(&self, name: &ResourceName) -> Option<&'a Replica> {
         let mut replicas = self.replicas.iter();
         replicas.find(|r| r.resource == *name && r.is_up())
+    }
+
+    /// The links of a resource here. There are none if it is down.
+    pub(in crate::core::start) fn links(&self, name: &ResourceName) -> Vec<DrbdLink<'a>> {
+        match self.replica(name) {
+            Some(replica) => links(replica, self.resource_config(name)),
+            None => Vec::new(),
+        }
     }
 
     /// Whether even a failover could not start the domU from the disks in reach.

@@ -4,7 +4,7 @@
 //! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
 //! drbd.conf says about it.
 
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::unfinished_move;
 use crate::core::replication::connect;
@@ -12,7 +12,6 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
 use crate::core::storage::own_resources_of;
-use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{ResourceName, join, unique};
@@ -127,44 +126,24 @@ pub(in crate::core::start) fn objection_to_peer(
     }
 }
 
-/// The failover without `host`. While the home is up, it has to be typed there.
+/// The failover without `host`, and without any other that is missing.
 fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host: &str) -> Advice {
     if facts.lacks_usable_disk() {
         return Advice::bring_back(host);
     }
-    let visit = facts
-        .state_entry
-        .filter(|entry| entry.state == MigrationState::Visiting);
-    let home = visit.map(|entry| entry.home.as_ref().unwrap_or(&entry.host));
-    let has_its_disks = |peer: &Peer| peer.volumes.iter().all(|it| !it.disk.is_lost());
-    let (mut dead, mut living_home) = (Vec::new(), None);
+    let mut dead = Vec::new();
     // Between two moves, its other disks have other peers.
     for name in [&configured.resource]
         .into_iter()
         .chain(own_resources_of(facts.disks))
     {
-        let Some(replica) = facts.replica(name) else {
-            continue;
-        };
-        for link in links(
-            replica,
-            facts.configured.iter().find(|it| it.resource == *name),
-        ) {
+        for link in facts.links(name) {
             if !link.is_connected() && absent::answer_of(facts, &link).is_none() {
                 dead.extend(link.host().cloned());
-            } else if *name == configured.resource
-                && link.is_connected()
-                && link.peer.is_some_and(has_its_disks)
-            {
-                living_home = living_home.or(home.filter(|home| link.leads_only_to(home)));
             }
         }
     }
-    let advice = Advice::failover_without(host, &unique(dead), facts.domu);
-    match living_home {
-        Some(home) => advice.on(home),
-        None => advice,
-    }
+    Advice::failover_without(host, &unique(dead), facts.domu)
 }
 
 /// The objection to a peer to which DRBD does not try to connect.
