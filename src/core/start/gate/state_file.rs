@@ -106,9 +106,9 @@ fn interrupted_migration_note(
         _ => msg!("interrupted migration from {}", entry.host),
     };
     let is_lost = |link: &DrbdLink<'_>| link.leads_to(&entry.host) && !link.is_connected();
-    if let Some((name, Some(replica))) = exclusive.first()
+    if let Some((name, _)) = exclusive.first()
         && let Some(configured) = facts.resource_config(name)
-        && links(replica, Some(configured)).iter().any(is_lost)
+        && facts.links(name).iter().any(is_lost)
     {
         return Note::new(
             what,
@@ -155,8 +155,7 @@ fn where_it_may_run(
     let (domu, host) = (facts.domu, &entry.host);
     let all_links: Vec<DrbdLink<'_>> = exclusive
         .iter()
-        .filter_map(|(_, replica)| *replica)
-        .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
+        .flat_map(|(name, _)| facts.links(name))
         .collect();
     // A Primary peer shows where it runs, which need not be the host in the entry.
     if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {

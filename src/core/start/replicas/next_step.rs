@@ -1,7 +1,7 @@
 //! What an operator can do if the gate objects to the data on this host.
 
 use super::check_usable;
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
@@ -58,7 +58,7 @@ fn host_with_whole_disks(facts: &StartFacts<'_>) -> Option<HostName> {
         link.is_connected() && volumes.all(|volume| volume.disk.may_be_newest())
     };
     let hosts_of = |replica: &Replica| {
-        let mut whole = links(replica, facts.resource_config(&replica.resource));
+        let mut whole = facts.links(&replica.resource);
         whole.retain(is_whole);
         Vec::from_iter(whole.iter().filter_map(DrbdLink::host).cloned())
     };

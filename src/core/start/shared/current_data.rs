@@ -181,10 +181,7 @@ pub(crate) fn check_unchanged(before: &Replica, now: &Replica) -> Result<(), Mes
 pub(super) fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     for resource in &there.shared_replicas {
         let name = &resource.replica.resource;
-        let Some(replica) = facts.replica(name) else {
-            continue;
-        };
-        let links_here = links(replica, facts.resource_config(name));
+        let links_here = facts.links(name);
         let has_lost_this_host =
             |link: &DrbdLink<'_>| !link.is_connected() && leads_to_this_host(link, &links_here);
         let seems_connected =
@@ -212,14 +209,11 @@ pub(super) fn check_no_writes_missed(
     let shared = shared_resources_of(facts.disks);
     for resource in &there.differing_replicas {
         let name = &resource.replica.resource;
-        let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
-            continue;
-        };
-        let links_here = links(replica, facts.resource_config(name));
+        let links_here = facts.links(name);
         // The third host may be connected again by now, and the writes still be missing here. So
         // it only matters whether there is one.
         let has_third_host = links_here.len() >= 2;
-        if !has_third_host {
+        if !shared.contains(&name) || !has_third_host {
             continue;
         }
         let links_there = resource.links();

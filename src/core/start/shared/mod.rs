@@ -33,7 +33,7 @@ pub(super) use disks::{disk_replaced_elsewhere, missing_disk, other_disk_elsewhe
 pub(super) use location::{found_elsewhere, migrated_reason};
 pub(crate) use rivals::{first_answers_forbid_start, should_wait_for_rivals};
 
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::shared_resources_of;
 use crate::core::words::names::HostName;
@@ -42,9 +42,7 @@ use crate::core::words::names::HostName;
 fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     let mut all = Vec::new();
     for name in shared_resources_of(facts.disks) {
-        if let Some(replica) = facts.replica(name) {
-            all.extend(links(replica, facts.resource_config(name)));
-        }
+        all.extend(facts.links(name));
     }
     all
 }
