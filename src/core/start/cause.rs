@@ -56,13 +56,8 @@ impl StartCause {
         self.is_cold_move() || matches!(self, Self::Restart | Self::Reboot)
     }
 
-    /// Whether an earlier `stop` forbids this start. It forbids the automatic starts, because
+    /// Whether the host starts the domU by itself. An earlier `stop` forbids such a start, because
     /// nobody has asked to undo the `stop`. `failover ALL` leaves out such domUs when it selects.
-    pub(crate) fn is_blocked_by_stop_mark(self) -> bool {
-        self.is_automatic()
-    }
-
-    /// Whether the host starts the domU by itself.
     pub(crate) fn is_automatic(self) -> bool {
         matches!(self, Self::Boot | Self::DaemonRetry)
     }

@@ -163,7 +163,7 @@ fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bo
 /// may be that of a `stop`, so the start waits.
 pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
     // The mark holds back only the automatic starts: at boot, and by the daemon.
-    if !facts.cause.is_blocked_by_stop_mark() {
+    if !facts.cause.is_automatic() {
         return None;
     }
     match &facts.placement.desired_state {

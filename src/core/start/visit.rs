@@ -18,10 +18,8 @@ use crate::msg;
 /// this start needs no confirmation.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let starts_only_as_visitor = facts.placement.at_boot == AtBoot::IfStillVisiting;
-    // The automatic starts are those at boot and by the daemon, the same that a stop mark blocks.
-    let is_automatic_start = facts.cause.is_blocked_by_stop_mark();
     // The gate decides once before the other hosts are asked, and again with their answers.
-    if !starts_only_as_visitor || !is_automatic_start || !facts.answers.were_asked {
+    if !starts_only_as_visitor || !facts.cause.is_automatic() || !facts.answers.were_asked {
         return None;
     }
     let home = match (facts.state_entry, &facts.placement.home) {

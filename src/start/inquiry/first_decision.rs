@@ -184,7 +184,7 @@ fn may_have_missed_mark(
     decision: &Decision,
 ) -> bool {
     // Only the automatic starts heed a mark.
-    if !wanted.cause.is_blocked_by_stop_mark() {
+    if !wanted.cause.is_automatic() {
         return false;
     }
     // The domU has migrated away and does not seem to run there. It may have been turned off.
