@@ -57,21 +57,34 @@ pub(crate) fn can_show_age(
         && replica.volumes.iter().all(|it| is_attached(&it.disk))
 }
 
-/// A host that has lost its disk cannot show its age, so only the operator can tell.
-pub(crate) fn objection_to_lost_disk(
+/// DRBD cannot compare its data with a `disk` of `host` that is not attached, so only the operator
+/// can tell which is newer.
+pub(crate) fn objection_to_uncompared_disk(
     domu: &DomuName,
     name: &ResourceName,
-    host: &HostName,
+    host: &str,
+    disk: &Disk,
 ) -> Note {
     let what = msg!(
         "disk {} on {} is {}, its data may be newer",
         name,
         host,
-        Disk::Diskless
+        disk
     );
     let failover = OwnCommand::failover(domu).as_fix_if(msg!("its data is not newer"));
+    Note::new(what, [failover])
+}
+
+/// A host that has lost its disk cannot show its age.
+pub(crate) fn objection_to_lost_disk(
+    domu: &DomuName,
+    name: &ResourceName,
+    host: &HostName,
+) -> Note {
+    let mut note = objection_to_uncompared_disk(domu, name, host.as_str(), &Disk::Diskless);
     let repair = Advice::Do(msg!("Restore the network link between the hosts."));
-    Note::new(what, [failover, repair])
+    note.advice.push(repair);
+    note
 }
 
 /// `None` unless it [`can_show_age`], or if both have gone on alone. It needs its `data_generation`.

@@ -13,11 +13,12 @@ use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
-use crate::core::stored::status_file::StateEntry;
+use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::xen::Domain;
+use crate::msg;
 use std::collections::BTreeMap;
 
 /// What this host knows about a domU with a valid config.
@@ -152,8 +153,9 @@ impl<'a> StartFacts<'a> {
         (may_follow_migration && is_in_migration) || self.interrupted_claims.contains(name)
     }
 
-    /// The advice for a domU that has ended on `host`, which it was visiting.
-    pub(in crate::core::start) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
+    /// The evidence for a domU that has ended on the host to which its `entry` has sent it.
+    pub(in crate::core::start) fn stopped_away_note(&self, entry: &StateEntry) -> Note {
+        let host = &entry.host;
         let why = match self.cause {
             // `xen-migrate start` ends such a visit before it asks the gate. If the gate still
             // finds the visit, the end of the domU could not be confirmed.
@@ -161,6 +163,11 @@ impl<'a> StartFacts<'a> {
             // Somebody may have shut it down there.
             _ => WhyDown::MaybeOnPurpose,
         };
-        how_to_start(DownDomu::on_this_host(self.domu, why))
+        let advice = match entry.state {
+            MigrationState::Away => how_to_start(DownDomu::on_this_host(self.domu, why)),
+            // This host has passed the domU on, and is not its home.
+            _ => Advice::recover(self.domu),
+        };
+        Note::new(msg!("stopped on {}", host), [advice])
     }
 }

@@ -125,17 +125,11 @@ fn migrated_reason(
     entry: &StateEntry,
     exclusive: &ExclusiveReplicas<'_>,
 ) -> NoStartReason {
-    let (domu, host) = (facts.domu, &entry.host);
     let is_stopped = exclusive.iter().all(|(_, replica)| {
-        replica.is_some_and(|replica| is_unused_by_peers(facts, replica, host))
+        replica.is_some_and(|replica| is_unused_by_peers(facts, replica, &entry.host))
     });
     let evidence = if is_stopped {
-        let advice = match entry.state {
-            MigrationState::Away => facts.how_to_start_after_end_on(host),
-            // This host has passed the domU on, and is not its home.
-            _ => Advice::recover(domu),
-        };
-        Note::new(msg!("stopped on {}", host), [advice])
+        facts.stopped_away_note(entry)
     } else {
         where_it_may_run(facts, entry, exclusive)
     };

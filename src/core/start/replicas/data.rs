@@ -4,12 +4,12 @@
 //! drbd.conf says about it.
 
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::outdating::objection_to_uncompared_disk;
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 /// Refuses if the data here may be old or incomplete. `proof` is why no other host uses it.
@@ -79,18 +79,12 @@ fn objection_to_unattached_peer_disk(
     if outlived::is_peer_disk_older(facts, replica, configured) {
         return None;
     }
-    let (name, domu) = (&replica.resource, facts.domu);
-    let what = msg!(
-        "disk {} on {} is {}, its data may be newer",
-        name,
-        DrbdLink::of(peer, Some(configured)).display_name(),
-        volume.disk
-    );
-    let advice = OwnCommand::failover(domu).as_fix_if(msg!("its data is not newer"));
-    Some(Note::new(
-        what,
-        check_usable(replica).is_ok().then_some(advice),
-    ))
+    let host = DrbdLink::of(peer, Some(configured)).display_name();
+    let mut note = objection_to_uncompared_disk(facts.domu, &replica.resource, &host, &volume.disk);
+    if check_usable(replica).is_err() {
+        note.advice.clear();
+    }
+    Some(note)
 }
 
 /// The objection to the first volume here that is not UpToDate, if there is one.

@@ -63,7 +63,7 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
     Ok(proof)
 }
 
-fn objection_to_resource_down(facts: &StartFacts<'_>, name: &ResourceName) -> Note {
+pub(super) fn objection_to_resource_down(facts: &StartFacts<'_>, name: &ResourceName) -> Note {
     // `drbdadm up` also connects. If that is not safe, other advice takes its place. The kernel has
     // no replica to judge by, so only drbd.conf decides.
     let up = Advice::Fix(format!("drbdadm up {name}"));

@@ -10,7 +10,6 @@
 use super::{is_rollback_from, leads_to_this_host};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::replication::connect;
 use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
@@ -26,9 +25,7 @@ use crate::msg;
 /// be Primary and take writes here, because a start never promotes it.
 pub(crate) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name)) else {
-        let up = Advice::Fix(format!("drbdadm up {name}"));
-        let up = connect::guard_adjust_advice(up, facts.resource_config(name), None);
-        return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
+        return Err(replicas::objection_to_resource_down(facts, name));
     };
     if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));

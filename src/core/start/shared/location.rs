@@ -49,13 +49,7 @@ pub(crate) fn migrated_reason(facts: &StartFacts<'_>, entry: &StateEntry) -> NoS
     let is_cut_off = shared_links.any(|link| !link.is_connected() && link.may_lead_to(host));
     let is_away = entry.state == MigrationState::Away;
     let evidence = if is_stopped {
-        // Any other state than `Away` is left to `recover`.
-        let advice = if is_away {
-            facts.how_to_start_after_end_on(host)
-        } else {
-            Advice::recover(domu)
-        };
-        Note::new(msg!("stopped on {}", host), [advice])
+        facts.stopped_away_note(entry)
     } else if is_away && is_cut_off {
         // DRBD has lost that host, so it may have died with the domU.
         Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
