@@ -218,41 +218,35 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let mut doubts = facts.doubts.iter();
     let doubt = doubts.find(|doubt| !doubt.is_accepted_by(facts.cause))?;
     let failover = OwnCommand::failover(facts.domu);
+    let ping = |host: &HostName| OwnCommand::Ping(host.as_str()).as_see();
     let advice = match doubt {
-        DiskDoubt::Mapping { fault, .. } if fault.is_certain() => fault.advice(),
+        DiskDoubt::Mapping { fault, .. } if fault.is_certain() => vec![fault.advice()],
         DiskDoubt::Mapping { .. } => {
-            failover.as_fix_if(msg!("no other host has changed the volume"))
+            vec![failover.as_fix_if(msg!("no other host has changed the volume"))]
         }
         DiskDoubt::UnreadGeneration { .. } => {
-            failover.as_fix_if(msg!("its last writes may be lost"))
+            vec![failover.as_fix_if(msg!("its last writes may be lost"))]
         }
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
-            Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
+            let replace = msg!("Put a config with the right disks into /etc/xen.");
+            vec![Advice::Do(replace)]
         }
         DiskDoubt::Unverified(_, writer) => {
             let start = OwnCommand::Start(facts.domu).as_fix_if(msg!("{} should run", facts.domu));
             let here = failover.as_fix_if(msg!("the disk here is sound"));
-            return Some(Note::new(doubt.describe(), [start.on(writer), here]));
+            vec![start.on(writer), here]
         }
-        DiskDoubt::UnknownWriter(..) => failover.as_fix_if(msg!("the disk here is sound")),
-        DiskDoubt::FenceMayStand(peer) => {
-            let ping = OwnCommand::Ping(peer.as_str()).as_see();
-            let advice = [Advice::start_pacemaker(), ping];
-            return Some(Note::new(doubt.describe(), advice));
-        }
-        DiskDoubt::UnlistedDisk(peer, _) => OwnCommand::Ping(peer.as_str()).as_see(),
+        DiskDoubt::UnknownWriter(..) => vec![failover.as_fix_if(msg!("the disk here is sound"))],
+        DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
+        DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
         DiskDoubt::Unanswered(host, _) => {
-            let ping = OwnCommand::Ping(host.as_str()).as_see();
-            let advice = [ping, Advice::failover_if_dead(host, facts.domu)];
-            return Some(Note::new(doubt.describe(), advice));
+            vec![ping(host), Advice::failover_if_dead(host, facts.domu)]
         }
-        DiskDoubt::MaybeOldCopy(why) => {
-            return Some(Note::new(doubt.describe(), why.advice.clone()));
-        }
-        DiskDoubt::OldCopy(record) => return Some(record.note()),
+        DiskDoubt::MaybeOldCopy(why) => why.advice.clone(),
+        DiskDoubt::OldCopy(record) => record.note().advice,
         DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
-            failover.as_fix_if(msg!("the newer data cannot be rescued"))
+            vec![failover.as_fix_if(msg!("the newer data cannot be rescued"))]
         }
     };
-    Some(Note::new(doubt.describe(), [advice]))
+    Some(Note::new(doubt.describe(), advice))
 }

@@ -12,9 +12,9 @@ use crate::core::placement::DesiredState;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
-use crate::core::words::advice::{self, Advice, Note};
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
+use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::msg;
@@ -73,7 +73,7 @@ fn name_taken(facts: &StartFacts<'_>, host: &HostName) -> Decision {
             OwnCommand::Start(domu)
         )),
     ];
-    Decision::Fault(msg!("{}{}", what, advice::indented_lines(&advice)))
+    Decision::Fault(Note::new(what, advice).to_message())
 }
 
 /// The decision if another host has a domain of the domU. `resources_here` are the DRBD resources
@@ -97,11 +97,7 @@ fn domain_on_other_host(
         let advice = Advice::Do(msg!(
             "If it is the same domU, make its config the same on both hosts. Otherwise rename one."
         ));
-        return Some(Decision::Fault(msg!(
-            "{}{}",
-            what,
-            advice::indented_lines(&[advice])
-        )));
+        return Some(Decision::Fault(Note::new(what, [advice]).to_message()));
     }
     None
 }

@@ -76,21 +76,14 @@ fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Opti
 /// Whether the domU is away from its home, and no other host that has answered keeps it. The
 /// home's entry need not name this host, because the domU may have come here through a third one.
 fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
-    let has_state = |there: &DomuSnapshot, state| {
-        there
-            .state_entry
-            .as_ref()
-            .is_some_and(|entry| entry.state == state)
-    };
     let mut others = facts.answers.snapshots.iter();
+    let home_state = home.state_entry.as_ref().map(|entry| entry.state);
     let is_away = match facts.state_entry {
-        Some(_) => has_state(home, MigrationState::Away),
+        Some(_) => home_state == Some(MigrationState::Away),
         // A start on a standby leaves no entry at the home either.
-        None => home.state_entry.is_none() && HostRecords::of(home).is_home(),
+        None => home_state.is_none() && HostRecords::of(home).is_home(),
     };
-    is_away
-        && !others
-            .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
+    is_away && !others.any(|there| there.is_visiting() || there.takeover().is_some())
 }
 
 /// Whether the home may start the domU at boot, which it does if the config is in its boot folder.

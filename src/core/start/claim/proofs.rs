@@ -79,7 +79,11 @@ impl Proof {
 /// What DRBD proves about a resource; `None` if another host may use it.
 pub(crate) fn proof_from_drbd(replica: &Replica, configured: &ResourceConfig) -> Option<Proof> {
     // Without any peer, "no peer is absent" would hold, and prove nothing.
-    if replica.peers.is_empty() || !is_fully_shown(replica, configured) {
+    if replica.peers.is_empty() || replica.volumes.is_empty() {
+        return None;
+    }
+    // A quorum, for example, does not count a host that the kernel does not know.
+    if !configured.is_all_in_kernel(replica) {
         return None;
     }
     let peers = replica.peers.iter();
@@ -111,15 +115,6 @@ pub(crate) fn proof_from_drbd(replica: &Replica, configured: &ResourceConfig) ->
     } else {
         None
     }
-}
-
-/// Whether the kernel shows every volume and peer of drbd.conf, and nothing that this program does
-/// not understand. A quorum, for example, does not count a host that the kernel does not know.
-fn is_fully_shown(replica: &Replica, configured: &ResourceConfig) -> bool {
-    replica.unrecognized_line.is_none()
-        && !replica.volumes.is_empty()
-        && configured.volumes_missing_in_kernel(replica).is_empty()
-        && configured.peers_missing_in_kernel(replica).is_empty()
 }
 
 /// The replica by which a start is checked: normally an unchanged copy of `replica`.
