@@ -48,13 +48,11 @@ pub(crate) fn can_show_age(
     asker: &HostName,
 ) -> bool {
     let mut links = links(replica, Some(configured)).into_iter();
-    let is_attached =
-        |disk: &Disk| disk.may_be_newest() || matches!(disk, Disk::Outdated | Disk::Inconsistent);
     links.any(|it| it.leads_only_to(asker) && !it.is_connected() && !it.is_diskless)
         && replica.role == Role::Secondary
         && !replica.peer_is_primary()
         && configured.is_all_in_kernel(replica)
-        && replica.volumes.iter().all(|it| is_attached(&it.disk))
+        && replica.volumes.iter().all(|it| it.disk.is_attached())
 }
 
 /// DRBD cannot compare its data with a `disk` of `host` that is not attached, so only the operator

@@ -47,11 +47,7 @@ impl PeerVolume {
     /// `receive_state`: no handshake below `D_NEGOTIATING`). The disk here then says UpToDate even
     /// if the peer's has newer data. A client has no data, so there is nothing to compare.
     fn is_compared(&self) -> bool {
-        self.client
-            || matches!(
-                self.disk,
-                Disk::Inconsistent | Disk::Outdated | Disk::Consistent | Disk::UpToDate
-            )
+        self.client || self.disk.is_attached()
     }
 }
 
@@ -183,9 +179,13 @@ impl Replica {
                 .all(|p| p.connection == Connection::Connected)
     }
 
+    pub(crate) fn connected_peers(&self) -> impl Iterator<Item = &Peer> {
+        let peers = self.peers.iter();
+        peers.filter(|p| p.connection == Connection::Connected)
+    }
+
     pub(crate) fn has_connected_peer(&self) -> bool {
-        let mut peers = self.peers.iter();
-        peers.any(|p| p.connection == Connection::Connected)
+        self.connected_peers().next().is_some()
     }
 
     /// Whether the replica does not try to connect to one of its peers.
@@ -217,11 +217,7 @@ impl Replica {
     }
 
     pub(crate) fn is_up_to_date_on_peer(&self, volume: u32) -> bool {
-        let connected = self
-            .peers
-            .iter()
-            .filter(|p| p.connection == Connection::Connected);
-        let mut peer_volumes = connected.flat_map(|p| &p.volumes);
+        let mut peer_volumes = self.connected_peers().flat_map(|p| &p.volumes);
         peer_volumes.any(|v| v.number == volume && v.disk == Disk::UpToDate)
     }
 
@@ -284,11 +280,7 @@ impl Replica {
 
     /// A volume of a connected peer that has not been compared with the one here.
     pub(crate) fn uncompared_peer_volume(&self) -> Option<(&Peer, &PeerVolume)> {
-        let connected = self
-            .peers
-            .iter()
-            .filter(|p| p.connection == Connection::Connected);
-        connected
+        self.connected_peers()
             .flat_map(|p| p.volumes.iter().map(move |v| (p, v)))
             .find(|(_, v)| !v.is_compared())
     }
@@ -343,11 +335,7 @@ impl Replica {
         let mut written = 0;
         for volume in &self.volumes {
             let peer_volume = peer.volumes.iter().find(|v| v.number == volume.number)?;
-            let has_bitmap = matches!(
-                volume.disk,
-                Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
-            );
-            if !has_bitmap {
+            if !volume.disk.is_attached() {
                 return None;
             }
             written += peer_volume.out_of_sync_kib?;

@@ -167,6 +167,11 @@ impl Disk {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Detaching)
     }
 
+    /// Whether DRBD uses the disk, and so has its metadata, however old the data is.
+    pub(crate) fn is_attached(&self) -> bool {
+        self.may_be_newest() || matches!(self, Disk::Outdated | Disk::Inconsistent)
+    }
+
     /// Whether nothing says that another disk has newer data.
     pub(crate) fn may_be_newest(&self) -> bool {
         matches!(self, Disk::UpToDate | Disk::Consistent)

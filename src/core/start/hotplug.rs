@@ -196,8 +196,8 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
 
 /// Whether a connected peer is Primary. All that it has written is then readable here.
 pub(crate) fn has_primary_peer(replica: &Replica) -> bool {
-    let mut peers = replica.peers.iter();
-    peers.any(|peer| peer.connection == Connection::Connected && peer.role == Role::Primary)
+    let mut peers = replica.connected_peers();
+    peers.any(|peer| peer.role == Role::Primary)
 }
 
 /// Whether DRBD is trying to reach a peer, so that waiting may change the decision.

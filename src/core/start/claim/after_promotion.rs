@@ -17,7 +17,7 @@
 
 use super::{Proof, proof_from_drbd};
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::words::message::Message;
 use crate::core::words::names::join;
 use crate::msg;
@@ -93,14 +93,8 @@ fn is_still_proved(replica: &Replica, configured: &ResourceConfig, original_proo
 /// peers says nothing of one that was lost since. It may only be cut off, and be starting the domU
 /// as well.
 pub fn check_no_peer_lost(before: &Replica, after: &Replica) -> Result<(), Message> {
-    let is_connected = |peer: &&Peer| peer.connection == Connection::Connected;
-    for peer in before.peers.iter().filter(is_connected) {
-        if !after
-            .peers
-            .iter()
-            .filter(is_connected)
-            .any(|other| other.name == peer.name)
-        {
+    for peer in before.connected_peers() {
+        if !after.connected_peers().any(|other| other.name == peer.name) {
             return Err(msg!(
                 "{} lost {} while it was promoted",
                 after.resource,
