@@ -397,11 +397,8 @@ impl PeerConnection<'_> {
         system: &dyn System,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        match run_drbdadm(
-            system,
-            &["connect", &self.connect_operand()],
-            CHANGE_TIMEOUT,
-        ) {
+        let operand = self.configured.connect_operand(self.peer);
+        match run_drbdadm(system, &["connect", &operand], CHANGE_TIMEOUT) {
             // 8.4 is connecting already.
             Err(error) if error.kind == DrbdFailureKind::AddressInUse => Ok(()),
             ended => ended,
@@ -438,14 +435,9 @@ impl PeerConnection<'_> {
         version: DrbdVersion,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        let operand = self.connect_operand();
+        let operand = self.configured.connect_operand(self.peer);
         let words = [version.discard_words(), vec![operand.as_str()]].concat();
         run_drbdadm(system, &words, CHANGE_TIMEOUT)
-    }
-
-    /// The operand with which `drbdadm connect` is told this connection.
-    fn connect_operand(&self) -> String {
-        self.configured.connect_operand(self.peer)
     }
 }
 

@@ -64,9 +64,7 @@ impl ShowOutput {
     /// DRBD 9: the options of each connection of a resource, by its name. Empty if one of them has
     /// no name.
     pub fn connection_options(&self, resource: &str) -> BTreeMap<String, Options> {
-        self.section(resource)
-            .into_iter()
-            .flat_map(|resource| resource.subsections("connection"))
+        self.connections(resource)
             .map(named_options)
             .collect::<Option<_>>()
             .unwrap_or_default()
@@ -75,9 +73,7 @@ impl ShowOutput {
     /// DRBD 9: the `after-sb` policies of each connection that has any. DRBD 8 takes those of
     /// drbd.conf whenever it is told to connect.
     pub(crate) fn policies(&self, resource: &str) -> Vec<SplitBrainPolicies> {
-        self.section(resource)
-            .into_iter()
-            .flat_map(|resource| resource.subsections("connection"))
+        self.connections(resource)
             .flat_map(|connection| connection.subsections("net"))
             .map(|net| SplitBrainPolicies::read(|option| net.value(option)))
             .filter(|policies| !policies.is_default())
@@ -92,11 +88,7 @@ impl ShowOutput {
     /// The names of the resource's peers that have `tiebreaker no`.
     pub(crate) fn peers_that_break_no_tie(&self, resource: &str) -> Vec<&str> {
         let mut names = Vec::new();
-        for connection in self
-            .section(resource)
-            .into_iter()
-            .flat_map(|it| it.subsections("connection"))
-        {
+        for connection in self.connections(resource) {
             let mut disks = connection
                 .subsections("volume")
                 .flat_map(|volume| volume.subsections("disk"));
@@ -109,6 +101,11 @@ impl ShowOutput {
             }
         }
         names
+    }
+
+    fn connections(&self, resource: &str) -> impl Iterator<Item = &Section> {
+        let section = self.section(resource).into_iter();
+        section.flat_map(|it| it.subsections("connection"))
     }
 
     fn section(&self, resource: &str) -> Option<&Section> {
