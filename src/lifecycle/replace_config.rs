@@ -110,10 +110,7 @@ fn check_sender(
     waiting: &WaitingConfig<'_>,
 ) -> Result<(), Failure> {
     let received = waiting.received;
-    let sender_has_disks = here
-        .hosts_with_all_disks()
-        .iter()
-        .any(|host| host.same_host(&received.from));
+    let sender_has_disks = here.has_all_disks_on(&received.from);
     // If the config here is faulty, the domU's disks are unknown, and any sender is accepted.
     if !sender_has_disks && waiting.own_config.read_error.is_none() {
         return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));

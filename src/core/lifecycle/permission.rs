@@ -68,7 +68,7 @@ fn may_send_mark(here: &DomuSnapshot, peer: &HostName, mark: &StopMark) -> bool 
     // The `start` of a domU that is not off leaves it as it is, so any host with the disks may tell
     // of it.
     let is_harmless_start = !mark.off && !here.is_kept_off();
-    (is_harmless_start && peer_has_all_disks(here, peer)) || belongs_to(here, peer)
+    (is_harmless_start && here.has_all_disks_on(peer)) || belongs_to(here, peer)
 }
 
 /// Whether the peer may have this host start the domU in a cold move.
@@ -150,7 +150,7 @@ pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
         // The peer is the other host of the domU's migration, or its home.
         Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
         // A standby has no file that names the home, so any host with the disks may be the home.
-        None => !HostRecords::of(here).is_home() && peer_has_all_disks(here, peer),
+        None => !HostRecords::of(here).is_home() && here.has_all_disks_on(peer),
     }
 }
 
@@ -183,14 +183,8 @@ pub(crate) fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
     HostRecords::of(here).has_own_entry() && !entry_has_peer
 }
 
-/// Whether the peer has a disk of each of the domU's resources, by drbd.conf.
-fn peer_has_all_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let hosts = here.hosts_with_all_disks();
-    hosts.iter().any(|host| host.same_host(peer))
-}
-
-/// Whether drbd.conf names the peer in each of the domU's resources. Unlike [`peer_has_all_disks`],
-/// this is also true of a peer that is diskless.
+/// Whether drbd.conf names the peer in each of the domU's resources. Unlike
+/// [`DomuSnapshot::has_all_disks_on`], this is also true of a peer that is diskless.
 pub(crate) fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     let mut configs = here
         .all_replicas()

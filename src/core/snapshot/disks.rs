@@ -7,7 +7,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{self, DiskSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::words::names::{HostName, ResourceName, has_host, unique};
 use crate::core::words::similar::did_you_mean;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -196,9 +196,13 @@ impl DomuSnapshot {
         let mut hosts_per_disk = self.all_replicas().map(hosts_with_disk);
         let mut hosts = hosts_per_disk.next().unwrap_or_default();
         for others in hosts_per_disk {
-            hosts.retain(|host| others.iter().any(|other| other.same_host(host)));
+            hosts.retain(|host| has_host(&others, host));
         }
         hosts
+    }
+
+    pub(crate) fn has_all_disks_on(&self, host: &HostName) -> bool {
+        has_host(&self.hosts_with_all_disks(), host)
     }
 
     /// Whether one of its resources has a disk on three or more hosts.

@@ -15,8 +15,7 @@ impl DomuSnapshot {
         }
         // No file here knows the domU, so it was started here by a failover or at boot. Any host
         // that has all of its disks may be its home.
-        let hosts = self.hosts_with_all_disks();
-        !self.domains.is_empty() && hosts.iter().any(|other| other.same_host(host))
+        !self.domains.is_empty() && self.has_all_disks_on(host)
     }
 }
 

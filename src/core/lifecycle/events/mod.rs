@@ -134,10 +134,11 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
 /// The writes for a `stop`. The host that runs the domU is told first, so that nothing has been
 /// changed if it refuses.
 fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
+    let off = true;
     // A second `stop` keeps the mark of the first, unless it gives a reason.
     let mark = match &domu.placement.desired_state {
         DesiredState::Off(mark) if command.reason.is_none() => mark.clone(),
-        _ => new_stop_mark(domu, command),
+        _ => new_mark(domu, command, off),
     };
     let mut writes = mark_everywhere(domu, &mark);
     let remote_runner = domu
@@ -244,7 +245,8 @@ fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWri
         && domu.relevant_unanswered_hosts().is_empty()
         && !misses_unnamed_host;
     if !is_stop_ruled_out {
-        return mark_everywhere(domu, &new_start_mark(domu, command));
+        let off = false;
+        return mark_everywhere(domu, &new_mark(domu, command, off));
     }
     // The newest mark, if there is one, is that of a `start`. Hosts that have missed it get it now.
     match domu.stop_mark() {
@@ -352,16 +354,6 @@ fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) ->
     } else {
         Vec::new()
     }
-}
-
-fn new_stop_mark(domu: &Domu<'_>, command: &OperatorCommand) -> StopMark {
-    let off = true;
-    new_mark(domu, command, off)
-}
-
-fn new_start_mark(domu: &Domu<'_>, command: &OperatorCommand) -> StopMark {
-    let off = false;
-    new_mark(domu, command, off)
 }
 
 /// A mark that replaces those of all hosts.
