@@ -231,11 +231,8 @@ impl MetricsInput {
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
             waiting.map(|(file, domu)| {
-                // The wait began with the oldest entry after the last final decision. There always
-                // is one, because the newest entry of a waiting domU is not final.
-                let newest_first = domu.entries.iter().rev();
-                let first_wait = newest_first.take_while(|entry| !entry.is_final()).last();
-                let since = first_wait.map_or(0, |entry| entry.since.0);
+                // There always is a beginning, because the newest entry of a waiting domU is not final.
+                let since = domu.waiting_since().map_or(0, |since| since.0);
                 let seconds = self.now.0.saturating_sub(since);
                 (
                     labels(&[("domu", domu.name(file)), ("file", file)]),

@@ -21,7 +21,7 @@ use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::lock::{lock, lock_starts};
-use crate::system::{LockHolder, LockSignal, System, To};
+use crate::system::{LockHolder, LockSignal, System};
 use std::time::Duration;
 
 /// How long to wait for the daemon to stop. It may be running `xl create`, which has a limit of
@@ -45,8 +45,7 @@ pub(crate) fn start(context: Context<'_>, trigger: RoundTrigger) -> CommandResul
     let round = round::run(context, trigger, checks_all, known_host_state)?;
     print_warnings(context, &round.boot_state);
     if round.boot_state.domus.is_empty() {
-        let text = msg!("No domU configs in {}.", autostart_files::FOLDER);
-        context.console.print_message(To::Out, &text);
+        context.out(msg!("No domU configs in {}.", autostart_files::FOLDER));
     }
     if system.is_stop_requested() {
         let failure = failed(msg!("cancelled, some domUs were not checked"));
@@ -84,8 +83,7 @@ fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), F
     if !has_daemon {
         start_daemon(context, &waiting)?;
     }
-    let text = msg!("Still waiting in the background for: {}", waiting);
-    context.console.print_message(To::Out, &text);
+    context.out(msg!("Still waiting in the background for: {}", waiting));
     Ok(())
 }
 
@@ -123,7 +121,7 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
         record_daemon_stopped(context);
         msg!("No daemon is running.")
     };
-    context.console.print_message(To::Out, &text);
+    context.out(text);
     Ok(0)
 }
 
@@ -198,7 +196,6 @@ pub(crate) fn print_warnings(context: Context<'_>, boot_state: &BootState) {
     let system = context.system;
     status::warn_of_other_starters(context, boot_state, &ConflictingServices::inspect(system));
     for (file, why) in autostart_files::ignored_files(system) {
-        let text = msg!("{}: ignored, {}", file, why);
-        context.console.print_message(To::Out, &text);
+        context.out(msg!("{}: ignored, {}", file, why));
     }
 }

@@ -106,18 +106,14 @@ fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
     let name = &domu.name;
     // One of these hosts may not be connected in DRBD. If the start is refused for that, the
     // operator must be told that the host is up, and not be advised to fail over.
-    let answered_hosts: Vec<HostName> = domu
-        .on_other_answering_hosts()
-        .iter()
-        .map(|on_host| on_host.host.clone())
-        .collect();
+    let answered_hosts = domu.on_other_answering_hosts();
     let trust_quorum = false;
     single::start_with_answered_hosts(
         context,
         name,
         StartCause::Operator,
         trust_quorum,
-        &answered_hosts,
+        answered_hosts,
     )
     .map_err(|failure| with_next_step(context, name, failure))?;
     Ok(())

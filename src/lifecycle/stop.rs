@@ -134,14 +134,10 @@ pub(super) fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> O
         return Some(Message::plain(why).into());
     }
     let host_state = host_state(system, context.toolstack).ok()?;
-    let wanted = WantedStart {
-        planned: &autostart_files::plan_start_of_found(system, &host_state, config).ok()?,
-        cause: StartCause::Operator,
-        trust_quorum: false,
-    };
-    let others = domu.on_other_answering_hosts().iter();
-    let answered: Vec<HostName> = others.map(|on_host| on_host.host.clone()).collect();
-    let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(&answered);
+    let planned = autostart_files::plan_start_of_found(system, &host_state, config).ok()?;
+    let wanted = WantedStart::new(&planned, StartCause::Operator);
+    let answered = domu.on_other_answering_hosts();
+    let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(answered);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
         Decision::Wait(why) => Some(why),

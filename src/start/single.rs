@@ -7,7 +7,7 @@
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::Domu;
+use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
@@ -33,8 +33,7 @@ use crate::start::claim::Claim;
 use crate::start::inquiry::StartInquiry;
 use crate::start::memory;
 use crate::start::procedure::{StartResult, Starter};
-use crate::system::System;
-use crate::system::{SleepEnd, To};
+use crate::system::{SleepEnd, System};
 use crate::xen::ConfigError;
 use std::time::Duration;
 
@@ -60,7 +59,7 @@ pub(crate) fn start_with_answered_hosts(
     domu: &DomuName,
     cause: StartCause,
     trust_quorum: bool,
-    answered_hosts: &[HostName],
+    answered_hosts: &[DomuOnHost<'_>],
 ) -> CommandResult<i32> {
     let system = context.system;
     // This waits for other starts on this host. Later ones are shown the text while they wait.
@@ -144,7 +143,7 @@ fn report_outcome(
             return Err(not_started_for(domu, exit, other.evidence()));
         }
     };
-    context.console.print_message(To::Out, &text);
+    context.out(text);
     Ok(0)
 }
 
@@ -213,8 +212,7 @@ fn claim_after_possible_reboot<'a>(
         // Any other reason to wait ends this start.
         return Ok(first_try);
     }
-    let text = msg!("Waiting a minute ({}) ...", why);
-    context.console.print_message(To::Warning, &text);
+    context.warn(msg!("Waiting a minute ({}) ...", why));
     if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
         let why = msg!("cancelled");
         return Err(not_started(&planned.domu, Exit::Failed, why));

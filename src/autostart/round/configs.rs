@@ -173,8 +173,7 @@ impl<'a> ConfigChecker<'a> {
             }
             // The boot state knows a config by its file name. For one outside the boot folder, such
             // as that of a domU that was taken over, it has the whole path.
-            let file = planned.boot_file_name().unwrap_or(&planned.path);
-            self.add_result(file, Some(planned), result);
+            self.add_result(planned.boot_state_key(), Some(planned), result);
         }
     }
 

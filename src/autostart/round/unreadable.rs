@@ -11,7 +11,7 @@ use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, NamedConfig};
 use crate::msg;
-use crate::system::{System, To};
+use crate::system::System;
 use std::collections::BTreeSet;
 
 /// Records that all domUs of the round wait, because no decision is possible, and prints `why`.
@@ -62,8 +62,7 @@ pub(super) fn forget_missing_configs(
         let what = msg!("{}/{} is gone", autostart_files::FOLDER, file);
         let start = OwnCommand::Autostart("start").as_fix_if(msg!("it was removed on purpose"));
         let why = Note::new(what, [start]);
-        let text = msg!("{}: waiting: {}", file, why);
-        context.console.print_message(To::Out, &text);
+        context.out(msg!("{}: waiting: {}", file, why));
         record_wait(context.system, boot_state, &file, why);
     }
 }

@@ -41,8 +41,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
         let at = context.console.format_time(at);
-        let text = msg!("Next check: {}, or when DRBD changes", at);
-        context.console.print_message(To::Out, &text);
+        context.out(msg!("Next check: {}, or when DRBD changes", at));
     }
     warn_of_other_starters_of(
         context,

@@ -14,7 +14,7 @@ mod first_decision;
 mod marks;
 mod under_lock;
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
@@ -62,9 +62,9 @@ impl StartInquiry {
     }
 
     /// Notes that these hosts have answered the same command before.
-    pub(crate) fn with_answered_hosts(mut self, hosts: &[HostName]) -> StartInquiry {
-        for host in hosts {
-            self.peers.set_state(host, PeerState::Answered);
+    pub(crate) fn with_answered_hosts(mut self, hosts: &[DomuOnHost<'_>]) -> StartInquiry {
+        for on_host in hosts {
+            self.peers.set_state(on_host.host, PeerState::Answered);
         }
         self
     }
