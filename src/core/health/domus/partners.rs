@@ -48,6 +48,7 @@ pub(super) fn check_migrations(
     // `migrate` refuses an entry that has a fault, and a domU that is stopped away is not here to
     // be sent. The objections show neither, so the lack of one is not enough to call it ready.
     let may_be_ready = !has_faulty_entry(facts, checked) && !is_stopped_away;
+    let start_refusal = why_it_stays_down(on_all_hosts);
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
         for objection in partner.objections_other_than(&common) {
@@ -57,13 +58,25 @@ pub(super) fn check_migrations(
             continue;
         };
         warn_about_partner(facts, domu, partner.host, here, there, findings);
-        if may_be_ready && partner.would_take_domu() {
+        if may_be_ready && partner.would_take_domu() && start_refusal.is_none() {
             let what = match here.running_domain() {
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
             };
             findings.push(Finding::ready(&about, what));
         }
+    }
+    // This takes the place of "ready". Any other finding has most likely told the reason already.
+    if let Some(why) = start_refusal
+        && may_be_ready
+        && partners.iter().any(PartnerCheck::would_take_domu)
+    {
+        let what = msg!("stopped, and cannot start: {}", why.what);
+        findings.push(Finding::warning(
+            domu,
+            "restart",
+            Note::new(what, why.advice),
+        ));
     }
 
     // If no partner could be checked, the report might not mention the domU at all. That is no
@@ -79,6 +92,13 @@ pub(super) fn check_migrations(
 fn has_faulty_entry(facts: &HostFacts<'_>, checked: &CheckedDomu) -> bool {
     let mut faults = facts.table_faults.iter();
     faults.any(|fault| Some(fault.line) == checked.table_line)
+}
+
+/// Why a domU that should run, and is stopped, would not start at its home here.
+fn why_it_stays_down(on_all_hosts: &Domu<'_>) -> Option<Note> {
+    let here = on_all_hosts.here();
+    let is_down = on_all_hosts.location == Location::Stopped && !on_all_hosts.is_kept_off();
+    here.start_refusal().filter(|_| is_down && here.is_home())
 }
 
 /// Whether the domU has migrated away, and has ended there without a `stop`.
