@@ -46,7 +46,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         );
         // After a plain `xl create` or an upgrade, nothing else may have recorded who has written.
         if !resource.replica.peer_is_primary() {
-            roles::note_own_writes(system, vec![resource.name().clone()]);
+            roles::note_own_writes_if_unknown(system, resource.name());
         }
     }
     if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {

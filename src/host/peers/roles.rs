@@ -86,11 +86,21 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
     });
 }
 
-/// For a guest that starts or ends here, which the timer may never see.
+/// For a guest that starts here, which the timer may never see.
 pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
     if let Ok(us) = hostname::host(system) {
         let entries = names.into_iter().map(|name| (name, us.clone()));
         let _ = LAST_WRITERS.update(system, |all| all.extend(entries));
+    }
+}
+
+/// For a domain that ends here. It replaces no writer, because the domain of a failed migration has
+/// its disks attached without ever running.
+pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
+    if let Ok(us) = hostname::host(system) {
+        let _ = LAST_WRITERS.update(system, |all| {
+            all.entry(name.clone()).or_insert(us);
+        });
     }
 }
 
