@@ -145,8 +145,7 @@ fn add_problems_of_unlisted_domus(
     report: &mut ProblemReport,
 ) {
     for problem in status.stray_replica_problems(system) {
-        let advice = OwnCommand::RecoverAll.as_fix();
-        report.add(Subject::Drbd, Note::new(problem.what, [advice]));
+        report.add(Subject::Drbd, problem.note_for(&status.host_state.host));
     }
     for note in status.stray_gaps() {
         report.add(Subject::Drbd, note);

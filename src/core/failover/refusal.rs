@@ -241,11 +241,14 @@ impl FailoverRefusal {
                 host,
                 standalone: Some(Side::There),
                 ..
-            } => vec![recover.on(host)],
+            } => vec![
+                Advice::reconnect(domu).on(host),
+                OwnCommand::StatusOfFleet.as_see(),
+            ],
             Self::UpButDisconnected {
                 standalone: Some(Side::Here),
                 ..
-            } => vec![recover],
+            } => Advice::for_standalone_disk(domu),
             // No end is known to be StandAlone, which points to the network.
             Self::UpButDisconnected {
                 standalone: None, ..

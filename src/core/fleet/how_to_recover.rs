@@ -52,14 +52,10 @@ impl Domu<'_> {
     /// What `status` advises if this problem of one host takes a `recover`.
     pub(super) fn how_to_recover(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Vec<Advice> {
         let (name, partner) = (&self.name, on.lost_partner());
-        // A plain `recover` could only ask for the choice.
         if *problem == Problem::StandAlone
-            && self.needs_choice_of_side()
-            && !self.has_unfinished_disk_job()
+            && let Some(advice) = self.how_to_end_split_brain()
         {
-            let keepers = self.possible_keepers().into_iter();
-            let keep = keepers.map(|host| Advice::keep_data_of(host, name.as_str()));
-            return keep.chain(self.advice_for_other_side()).collect();
+            return advice;
         }
         // The domU runs here, and the cleanup fails without the other host.
         if let Problem::Interrupted(host, _) = problem
@@ -69,7 +65,7 @@ impl Domu<'_> {
             return vec![on.how_to_end_migration(name)];
         }
         let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
-            return vec![Advice::recover(name)];
+            return self.plain_recover();
         };
         // A new machine cannot be asked until a person has accepted its host key.
         let no_answer = self.fleet.and_then(|fleet| fleet.no_answer(host));
@@ -83,12 +79,20 @@ impl Domu<'_> {
             AnswerStatus::NotAsked if partner.is_some() && is_lost => {
                 vec![later, on.how_to_fail_over(name, host)]
             }
-            AnswerStatus::Answered | AnswerStatus::NotAsked => vec![Advice::recover(name)],
+            AnswerStatus::Answered | AnswerStatus::NotAsked => self.plain_recover(),
             AnswerStatus::Unanswered if partner.is_some() => {
                 vec![later, on.how_to_fail_over(name, host)]
             }
             _ => vec![later],
         }
+    }
+
+    /// Whether `recover` can connect a StandAlone disk shows only on both of its sides.
+    fn plain_recover(&self) -> Vec<Advice> {
+        if self.is_standalone_towards_unseen_host() {
+            return Advice::for_standalone_disk(&self.name);
+        }
+        vec![Advice::recover(&self.name)]
     }
 }
 

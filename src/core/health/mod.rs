@@ -209,12 +209,8 @@ impl Finding {
     }
 
     /// The warning for a StandAlone resource that the checks of the domUs do not cover.
-    pub(crate) fn of_stray_replica(
-        about: impl Into<Subject>,
-        what: Message,
-        recover: &Advice,
-    ) -> Finding {
-        Finding::warning(about, "drbd", Note::new(what, [recover.clone()]))
+    pub(crate) fn of_stray_replica(about: impl Into<Subject>, note: Note) -> Finding {
+        Finding::warning(about, "drbd", note)
     }
 
     /// Whether the cluster would fail over now. There is no finding without one.

@@ -30,6 +30,23 @@ impl Advice {
         OwnCommand::Recover(domu).as_fix()
     }
 
+    /// For a StandAlone disk. `recover` connects it only if no changes are lost by that.
+    pub(crate) fn reconnect(domu: &DomuName) -> Advice {
+        Advice::recover(domu).when(msg!("only one side has changed"))
+    }
+
+    /// The same, with the command that compares the sides.
+    pub(crate) fn for_standalone_disk(domu: &DomuName) -> Vec<Advice> {
+        vec![Advice::reconnect(domu), OwnCommand::StatusOfFleet.as_see()]
+    }
+
+    /// For a split brain below several domUs.
+    pub(crate) fn discard_neither_side() -> Advice {
+        Advice::Do(msg!(
+            "Discard neither side. See \"After a split brain\" in docs/shared-storage.md."
+        ))
+    }
+
     pub(crate) fn recover_once_reachable(domu: &DomuName, host: impl ToMessage) -> Advice {
         Advice::recover(domu).when(msg!("{} is reachable again", host))
     }

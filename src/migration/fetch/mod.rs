@@ -237,10 +237,11 @@ fn handle_no_arrival(
             (Exit::from_code(code), why)
         }
         Err(error) if is_peer_unchanged => return Err(error.into()),
-        Err(error) => (
-            Exit::Undecided,
-            msg!("{}\n{} may still be migrating.", error, domu),
-        ),
+        Err(error) => {
+            let text = msg!("{}\n{} may still be migrating.", error, domu);
+            let later = Advice::recover_once_reachable(domu, source);
+            return Err(Failure::new(Exit::Undecided, text).with_advice(later));
+        }
     };
     let advice = if is_peer_unchanged {
         Advice::See(format!("{} --dry-run", OwnCommand::Reverse(domu)))

@@ -13,8 +13,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
 use crate::core::health::power::{PowerFacts, table_finding};
 use crate::core::health::{Finding, HostFacts};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
@@ -47,11 +46,7 @@ pub(super) fn findings(
     let managed = fleet::known_domus(context, &host_state);
     let unmanaged = fleet::unmanaged_domains(context.system, &host_state, &managed);
     found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
-    let mut recover = OwnCommand::RecoverAll.as_fix();
-    if let Some(fleet) = whole_fleet {
-        recover = fleet.once_all_answer(recover);
-    }
-    found.extend(stray_replicas(context, host_state, checked, &recover)?);
+    found.extend(stray_replicas(context, host_state, checked)?);
     Ok(found)
 }
 
@@ -138,7 +133,6 @@ fn stray_replicas(
     context: Context<'_>,
     host_state: HostState,
     checked: &[DomuName],
-    recover: &Advice,
 ) -> CommandResult<Vec<Finding>> {
     if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
         return Ok(Vec::new());
@@ -147,18 +141,16 @@ fn stray_replicas(
     let mut found = Vec::new();
     // The replicas that belong to no domU that `status` would list here.
     for problem in status.stray_replica_problems(context.system) {
-        found.push(Finding::of_stray_replica(
-            Subject::Drbd,
-            problem.what,
-            recover,
-        ));
+        let note = problem.note_for(&status.host_state.host);
+        found.push(Finding::of_stray_replica(Subject::Drbd, note));
     }
     // Those of the domUs that `status` would list, but `check` has left out.
     for domu in status.domus() {
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
         if is_disconnected && !checked.contains(&domu.name) {
             let what = msg!("DRBD is StandAlone, probably a split brain");
-            found.push(Finding::of_stray_replica(&domu.name, what, recover));
+            let note = Note::new(what, Advice::for_standalone_disk(&domu.name));
+            found.push(Finding::of_stray_replica(&domu.name, note));
         }
     }
     Ok(found)

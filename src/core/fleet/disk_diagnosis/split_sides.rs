@@ -2,6 +2,7 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
+use crate::core::inventory::unfinished_move;
 use crate::core::words::advice::Advice;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
@@ -15,23 +16,65 @@ impl<'a> Domu<'a> {
         disks.any(|disk| disk.is_exclusive() && disk.replica.is_standalone())
     }
 
+    pub(in crate::core::fleet) fn is_standalone_towards_unseen_host(&self) -> bool {
+        self.disks().any(|disk| {
+            let mut links = disk.links.iter();
+            !disk.is_disconnected_for_migration
+                && links.any(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))
+        })
+    }
+
+    /// The advice if both sides have written, so that `recover` could only explain that.
+    pub(in crate::core::fleet) fn how_to_end_split_brain(&self) -> Option<Vec<Advice>> {
+        if self.has_writers_apart() && self.is_split_below_other_guests() {
+            return Some(vec![Advice::discard_neither_side()]);
+        }
+        if !self.needs_choice_of_side() {
+            return None;
+        }
+        // The move has the command, and asks before it gives up a side.
+        if self.has_unfinished_move() {
+            return Some(Vec::new());
+        }
+        let keepers = self.possible_keepers().into_iter();
+        let keep = keepers.map(|host| Advice::keep_data_of(host, self.name.as_str()));
+        Some(keep.chain(self.advice_for_other_side()).collect())
+    }
+
     /// Whether two hosts have both written without the other, and nothing else is in the way of
-    /// `recover --keep`. `recover` can then only ask for the choice.
+    /// `recover --keep`.
     pub(crate) fn needs_choice_of_side(&self) -> bool {
-        let is_plain = |disk: &DiskOnHost<'_>| {
-            !disk.is_shared()
-                && disk.guests_while_disconnected.is_none()
-                && disk.used_by.is_none_or(|user| *user == self.name)
-                && !disk.has_failed()
+        let is_its_own = |disk: &DiskOnHost<'_>| {
+            !disk.is_shared() && disk.used_by.is_none_or(|user| *user == self.name)
         };
-        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
+        let keepers = self.possible_keepers().into_iter();
+        let mut kept_disks = keepers
+            .filter_map(|it| self.on(it))
+            .flat_map(|on| &on.disks);
         let with_domain = self.hosts.iter().filter(|on| !on.domains.is_empty());
         self.has_standalone_disk()
             && self.has_writers_apart()
-            && self.disks().all(is_plain)
-            && snapshots.all(|it| it.guests_while_disconnected.is_empty())
+            && self.disks().all(is_its_own)
+            && !self.is_split_below_other_guests()
+            && !kept_disks.any(DiskOnHost::has_failed)
             && with_domain.count() < 2
             && !self.is_in_migration()
+    }
+
+    /// Whether a disconnected resource has the volumes or images of guests on top of it.
+    fn is_split_below_other_guests(&self) -> bool {
+        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
+        self.disks()
+            .any(|it| it.guests_while_disconnected.is_some())
+            || snapshots.any(|it| !it.guests_while_disconnected.is_empty())
+    }
+
+    fn has_unfinished_move(&self) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        self.disks().any(|disk| {
+            let mut jobs = hosts.iter().map(|it| &it.unfinished_disks);
+            jobs.any(|jobs| unfinished_move(jobs, disk.name()).is_some())
+        })
     }
 
     /// Two connected hosts both count what a third has missed, and are one side.

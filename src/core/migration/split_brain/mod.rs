@@ -28,7 +28,7 @@ pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replic
 use crate::core::drbd::{Connection, Peer, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::msg;
@@ -39,6 +39,14 @@ pub(crate) struct ResourceProblem {
     pub resource: ResourceName,
     pub what: Message,
     pub advice: Vec<Advice>,
+}
+
+impl ResourceProblem {
+    /// The problem with its advice, for a person who reads it on the host `reader`.
+    pub(crate) fn note_for(self, reader: &HostName) -> Note {
+        let advice = self.advice.iter().map(|it| it.as_seen_from(reader));
+        Note::new(self.what, advice)
+    }
 }
 
 impl From<SharedSplitBrain> for ResourceProblem {

@@ -153,9 +153,7 @@ impl SharedSplitBrain {
                 sides
             )
         };
-        let mut advice = vec![Advice::Do(msg!(
-            "Discard neither side. See \"After a split brain\" in docs/shared-storage.md."
-        ))];
+        let mut advice = vec![Advice::discard_neither_side()];
         advice.extend(self.sides.iter().filter_map(|side| side.reconnect.clone()));
         advice.dedup();
         Note::new(what, advice)

@@ -2,7 +2,7 @@
 
 use super::Player;
 use crate::judge::advice::{self, Advice};
-use crate::judge::{Breach, Recording, Rule, alarms, copies};
+use crate::judge::{Recording, alarms, copies};
 use crate::{Lab, Ran};
 
 /// The advice of a command, and the hosts as they were then.
@@ -10,12 +10,6 @@ pub(super) struct LastAdvice {
     lab: Lab,
     ran: Ran,
     all: Vec<Advice>,
-}
-
-/// `recover` exits with 1 where it only explains how to connect a StandAlone replica. The runner
-/// checks that it says so.
-fn is_left_to_runner(breach: &Breach) -> bool {
-    breach.rule == Rule::FailedAdvice && breach.what.starts_with("`Fix: xen-migrate recover")
 }
 
 impl Player {
@@ -59,9 +53,7 @@ impl Player {
         let fixes = std::mem::take(&mut self.fixes).into_iter();
         for LastAdvice { lab, ran, all } in fixes.chain(self.last_advice.take()) {
             let verdicts = all.iter().map(|it| advice::judge(&lab, &ran, it));
-            let breaches = verdicts.filter_map(Result::err);
-            self.breaches
-                .extend(breaches.filter(|it| !is_left_to_runner(it)));
+            self.breaches.extend(verdicts.filter_map(Result::err));
         }
         self.breaches.extend(alarms::judge(&self.lab).err());
         let mut unseen = self.expected_breaches.clone();
