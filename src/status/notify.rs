@@ -91,7 +91,8 @@ pub(super) fn notify(
         unresolved.push(key.clone());
     }
     let is_news = |problem: &Diagnostic| new_keys.contains(&key_of(problem));
-    let mut news: Vec<String> = report.by_cause(is_news).iter().map(text_of).collect();
+    let joined = report.by_cause(is_news);
+    let mut news: Vec<String> = joined.iter().map(|it| text_of(&it.diagnostic)).collect();
     news.extend(alarms.iter().filter(|alarm| is_news(alarm)).map(text_of));
 
     if args.resolved {

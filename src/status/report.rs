@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{
-    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Problem, Verdict, join_by_cause,
+    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Verdict, join_by_cause,
 };
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::{HostProblem, ProblemKind};
@@ -29,14 +29,12 @@ use crate::system::console::ADVICE_INDENT;
 pub(super) struct ProblemReport {
     /// The problems that are printed below the table.
     pub problems: Vec<Diagnostic>,
-    /// The indexes of the entries that one `rebalance` solves.
-    solved_by_rebalance: Vec<usize>,
     /// The causes of the entries that have one, by their indexes.
     causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
     /// The entries that are about a host to which only this one has no link, by their indexes.
     cut_off_hosts: BTreeMap<usize, HostName>,
-    /// The unfinished renames, which come before all other advice.
-    renames: Vec<Message>,
+    /// The indexes of the unfinished renames, which come before all other advice.
+    renames: Vec<usize>,
     /// The hosts that have not answered.
     missing_hosts: Vec<HostName>,
     /// The domUs of which a problem has a command.
@@ -114,20 +112,21 @@ impl ProblemReport {
     }
 
     /// The problems that `is_wanted` accepts. For a fleet, those with one cause are joined.
-    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Diagnostic) -> bool) -> Vec<Diagnostic> {
-        let wanted = self
-            .problems
-            .iter()
-            .enumerate()
-            .filter(|(_, entry)| is_wanted(entry));
-        let Some(fleet) = &self.fleet else {
-            return wanted.map(|(_, entry)| entry.clone()).collect();
-        };
-        let with_cause = |(index, entry): (usize, &Diagnostic)| CausedProblem {
-            diagnostic: entry.clone(),
-            cause: self.causes.get(&index).cloned(),
-        };
-        join_by_cause(&Vec::from_iter(wanted.map(with_cause)), &fleet.reader)
+    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Diagnostic) -> bool) -> Vec<CausedProblem> {
+        let mut wanted = Vec::new();
+        for (index, entry) in self.problems.iter().enumerate() {
+            if is_wanted(entry) {
+                wanted.push(CausedProblem {
+                    diagnostic: entry.clone(),
+                    cause: self.causes.get(&index).cloned(),
+                    comes_first: self.renames.contains(&index),
+                });
+            }
+        }
+        match &self.fleet {
+            Some(fleet) => join_by_cause(&wanted, &fleet.reader),
+            None => wanted,
+        }
     }
 
     /// Whether the domU does what it should, on disks that are replicated.
@@ -157,7 +156,7 @@ impl ProblemReport {
             Severity::Warning
         };
         if problem.kind() == ProblemKind::Rename {
-            self.renames.push(problem.what.clone());
+            self.renames.push(self.problems.len());
         }
         let note = Note::new(problem.what.clone(), fix);
         self.problems.push(Diagnostic::new(host, severity, note));
@@ -188,10 +187,6 @@ impl ProblemReport {
             }
             if found.has_command() {
                 self.domus_with_command.insert(found.domu.clone());
-                // The domU runs on another host than its home, and no migration took it there.
-                if found.problem == Problem::StartedElsewhere {
-                    self.solved_by_rebalance.push(self.problems.len());
-                }
             }
             self.causes
                 .extend(found.cause().map(|cause| (self.problems.len(), cause)));
@@ -280,17 +275,18 @@ impl ProblemReport {
         console.say(To::Err, "");
         // If `rebalance` solves several problems, it is advised once, in place of their own advice.
         // For a fleet they are joined already.
-        let wants_rebalance = self.fleet.is_none() && self.solved_by_rebalance.len() > 1;
-        let mut problems = Vec::from_iter(self.by_cause(|_| true).into_iter().enumerate());
-        problems.sort_by_key(|(_, entry)| {
-            Reverse((self.renames.contains(&entry.note.what), self.urgency(entry)))
-        });
-        for (n, (index, entry)) in problems.iter().enumerate() {
+        let mut problems = self.by_cause(|_| true);
+        let is_away = |it: &CausedProblem| matches!(it.cause, Some((Cause::AwayFromHome, _)));
+        let wants_rebalance = problems.iter().filter(|it| is_away(it)).count() > 1;
+        problems.sort_by_key(|it| Reverse((it.comes_first, self.urgency(&it.diagnostic))));
+        for (n, problem) in problems.iter().enumerate() {
+            let entry = &problem.diagnostic;
             // The same advice for several problems is printed below the last of them.
-            let is_repeated = problems.get(n + 1).is_some_and(|(_, next)| {
+            let next = problems.get(n + 1).map(|it| &it.diagnostic);
+            let is_repeated = next.is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
-            let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(index);
+            let is_left_to_rebalance = wants_rebalance && is_away(problem);
             let advice: &[Advice] = if is_repeated || is_left_to_rebalance {
                 &[]
             } else {

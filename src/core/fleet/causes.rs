@@ -31,6 +31,8 @@ pub(crate) enum Cause {
 pub(crate) struct CausedProblem {
     pub diagnostic: Diagnostic,
     pub cause: Option<(Cause, Option<ResourceName>)>,
+    /// The advice for any other problem may be refused until this one is solved.
+    pub comes_first: bool,
 }
 
 impl DomuProblem {
@@ -70,9 +72,9 @@ impl DomuProblem {
     }
 }
 
-/// One diagnostic for each cause, in the order in which the causes first appear. The problems of
+/// One problem for each cause, in the order in which the causes first appear. The problems of
 /// domUs that read the same count as one cause, too. `reader` is the host that prints them.
-pub(crate) fn join_by_cause(problems: &[CausedProblem], reader: &HostName) -> Vec<Diagnostic> {
+pub(crate) fn join_by_cause(problems: &[CausedProblem], reader: &HostName) -> Vec<CausedProblem> {
     let mut groups: Vec<Vec<&CausedProblem>> = Vec::new();
     for problem in problems {
         match groups
@@ -97,10 +99,10 @@ fn have_one_cause(one: &CausedProblem, other: &CausedProblem) -> bool {
     }
 }
 
-fn joined(group: &[&CausedProblem], reader: &HostName) -> Diagnostic {
+fn joined(group: &[&CausedProblem], reader: &HostName) -> CausedProblem {
     let first = group[0];
     if group.len() == 1 {
-        return first.diagnostic.clone();
+        return first.clone();
     }
     let diagnostics = group.iter().map(|problem| &problem.diagnostic);
     let severity = diagnostics
@@ -124,7 +126,10 @@ fn joined(group: &[&CausedProblem], reader: &HostName) -> Diagnostic {
     for advice in &mut note.advice {
         *advice = advice.as_seen_from(reader);
     }
-    Diagnostic::new(subject, severity, note)
+    CausedProblem {
+        diagnostic: Diagnostic::new(subject, severity, note),
+        ..first.clone()
+    }
 }
 
 impl Cause {
