@@ -62,7 +62,7 @@ pub(super) struct DomuSummary {
     pub has_unanswered_disk_host: bool,
     /// `false`: only the records of a missing host have it, so the table has no line for it.
     pub is_listed: bool,
-    has_running_namesake: bool,
+
     /// One of its problems says that it is down.
     is_outage_told: bool,
 }
@@ -203,7 +203,7 @@ impl ProblemReport {
                 drbd: domu.drbd_health(),
                 has_unanswered_disk_host: domu.has_unanswered_disk_host(),
                 is_listed: true,
-                has_running_namesake: domu.running_namesake_note().is_some(),
+
                 is_outage_told: false,
             });
         }
@@ -219,7 +219,7 @@ impl ProblemReport {
                 drbd: DrbdHealth::NoDisks,
                 has_unanswered_disk_host: true,
                 is_listed: false,
-                has_running_namesake: false,
+
                 is_outage_told: false,
             });
         }
@@ -235,7 +235,7 @@ impl ProblemReport {
     pub(super) fn alarms(&self) -> Vec<Diagnostic> {
         let down = self.domus.iter().filter(|it| it.verdict == Verdict::Down);
         down.filter(|domu| !domu.is_outage_told)
-            .map(|domu| domu.state.alarm(&domu.name, !domu.has_running_namesake))
+            .map(|domu| domu.state.alarm(&domu.name))
             .collect()
     }
 

@@ -87,12 +87,12 @@ impl DomuProblem {
 
 impl DomuState {
     /// The verdict on a guest that is down, in words.
-    pub(crate) fn alarm(&self, domu: &DomuName, can_be_stopped: bool) -> Diagnostic {
+    pub(crate) fn alarm(&self, domu: &DomuName) -> Diagnostic {
         let note = match self {
             DomuState::Unreachable => Note::from(Message::plain("host unreachable")),
             DomuState::Stopped => {
                 let stop = OwnCommand::Stop(domu).as_fix_if(msg!("it should be off"));
-                Note::new(self.cell().text, can_be_stopped.then_some(stop))
+                Note::new(self.cell().text, [stop])
             }
             DomuState::NotFound => Note::from(self.cell().text),
             DomuState::Halted(state) => Note::from(msg!("not running ({})", state.to_message())),

@@ -240,12 +240,7 @@ impl Inventory {
             msg!("{} is to be its standby", target),
             join(commands, " && "),
         );
-        // A move copies from the disks here, whose own problem comes first.
-        let is_source = |name| self.replica(name).is_some_and(|it| it.is_up_to_date());
-        Some(HostProblem::new(
-            what,
-            config.resources.iter().all(is_source).then_some(advice),
-        ))
+        Some(HostProblem::new(what, Some(advice)))
     }
 }
 

@@ -134,7 +134,7 @@ impl MissingHosts<'_> {
         let newly_dead = [slice::from_ref(dead), silent].concat();
         let dead_already = self.dead_already(&newly_dead);
         let others = [silent, &dead_already[..]].concat();
-        if others.is_empty() && !takes_old_data && self.may_switch_off(dead) {
+        if others.is_empty() && !takes_old_data && has_host(&self.switched_hosts, dead) {
             return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
         }
 
@@ -163,17 +163,6 @@ impl MissingHosts<'_> {
             return Advice::If(condition, format!("{command} --accept-old-data"));
         }
         command.as_fix_if(condition)
-    }
-
-    /// A host that reaches nobody switches none off, unless the others can be called dead too.
-    fn may_switch_off(&self, dead: &HostName) -> bool {
-        let mut unanswered = self.fleet.unanswered_hosts();
-        has_host(&self.switched_hosts, dead)
-            && (self
-                .fleet
-                .check_is_not_isolated(slice::from_ref(dead))
-                .is_ok()
-                || unanswered.all(|(host, _)| self.fleet.may_be_dead(host)))
     }
 }
 
