@@ -110,7 +110,8 @@ impl Fleet {
         for HostAnswer { host, answer } in answers {
             match answer.map(with_down_replicas) {
                 Ok(inventory) if inventory.host.same_host(&here.host) => {
-                    others.push(wrong_host(host, "this name leads to this host".to_string()));
+                    let text = "this name leads to this host";
+                    others.push(HostAnswer::missing(&host, NoAnswerKind::Responded, text));
                 }
                 // An address cannot be compared with the name in the answer.
                 Ok(inventory) if !host.is_address() && !inventory.host.same_host(&host) => {
@@ -118,7 +119,7 @@ impl Fleet {
                         "it answers that it is {}; is the name right in the table and in /etc/hosts?",
                         inventory.host
                     );
-                    others.push(wrong_host(host, text));
+                    others.push(HostAnswer::missing(&host, NoAnswerKind::Responded, &text));
                     // The answer is still valid for the host that has really sent it.
                     others.push(HostAnswer {
                         host: inventory.host.clone(),
@@ -363,41 +364,28 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
     inventory
 }
 
-/// The answer for a name that has led to another host than the one that was meant.
-fn wrong_host(host: HostName, detail: String) -> HostAnswer {
-    HostAnswer {
-        host,
-        answer: Err(NoAnswer {
-            kind: NoAnswerKind::Responded,
-            detail,
-            advice: None,
-        }),
-    }
-}
-
 impl HostAnswer {
-    /// For a host that another process of this command has just found silent.
-    pub(crate) fn of_silence(host: &HostName) -> HostAnswer {
+    /// For a host that has not answered, and for which there is no advice.
+    fn missing(host: &HostName, kind: NoAnswerKind, detail: &str) -> HostAnswer {
         HostAnswer {
             host: host.clone(),
             answer: Err(NoAnswer {
-                kind: NoAnswerKind::NoReaction,
-                detail: "it does not respond".to_string(),
+                kind,
+                detail: detail.to_string(),
                 advice: None,
             }),
         }
+    }
+
+    /// For a host that another process of this command has just found silent, or a rehearsal takes for
+    /// dead.
+    pub(crate) fn of_silence(host: &HostName) -> HostAnswer {
+        HostAnswer::missing(host, NoAnswerKind::NoReaction, "it does not respond")
     }
 
     /// For a host that has just denied the key of another process of this command.
     pub(crate) fn of_denied_key(host: &HostName) -> HostAnswer {
-        HostAnswer {
-            host: host.clone(),
-            answer: Err(NoAnswer {
-                kind: NoAnswerKind::KeyDenied,
-                detail: "it denies the migration key".to_string(),
-                advice: None,
-            }),
-        }
+        HostAnswer::missing(host, NoAnswerKind::KeyDenied, "it denies the migration key")
     }
 }
 

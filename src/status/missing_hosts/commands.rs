@@ -48,7 +48,8 @@ impl MissingHosts<'_> {
         let takes_old_data = false;
         if advice.is_empty()
             && is_needed
-            && let Advice::If(is_dead, command) = self.whole_failover(dead, &[], takes_old_data)
+            && let Advice::If(is_dead, command) =
+                self.failover_except(dead, &[], &[], takes_old_data)
         {
             let condition = msg!("{}, and {}", is_dead, msg!("that is resolved"));
             advice.push(Advice::If(condition, command));
@@ -110,13 +111,7 @@ impl MissingHosts<'_> {
     fn failover_with(&self, dead: &HostName, silent: &[HostName], takes_old_data: bool) -> Advice {
         let newly_dead = [slice::from_ref(dead), silent].concat();
         let all_dead = [self.dead_already(&newly_dead), newly_dead].concat();
-        let mut advice = self.whole_failover(dead, silent, takes_old_data);
-        if let Advice::If(_, command) = &mut advice {
-            for domu in self.left_down(&all_dead) {
-                *command += &format!(" --except {domu}");
-            }
-        }
-        advice
+        self.failover_except(dead, silent, &self.left_down(&all_dead), takes_old_data)
     }
 
     /// An earlier death is named again, because that host may have come back where no survivor
@@ -129,13 +124,26 @@ impl MissingHosts<'_> {
         hosts
     }
 
-    /// Like `failover_with`, for all domUs.
-    fn whole_failover(&self, dead: &HostName, silent: &[HostName], takes_old_data: bool) -> Advice {
+    /// Like `failover_with`, for all domUs but these.
+    fn failover_except(
+        &self,
+        dead: &HostName,
+        silent: &[HostName],
+        except: &[DomuName],
+        takes_old_data: bool,
+    ) -> Advice {
         let newly_dead = [slice::from_ref(dead), silent].concat();
         let dead_already = self.dead_already(&newly_dead);
         let others = [silent, &dead_already[..]].concat();
+        let command = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &others,
+            except,
+            fleet: true,
+            reason: None,
+        };
         if others.is_empty() && !takes_old_data && has_host(&self.switched_hosts, dead) {
-            return OwnCommand::FailoverByPower(dead).as_fix_if(msg!("{} is dead", dead));
+            return Advice::If(msg!("{} is dead", dead), format!("{command} --power-off"));
         }
 
         let names = join(&newly_dead, ", ");
@@ -152,13 +160,7 @@ impl MissingHosts<'_> {
                 join(&dead_already, ", ")
             );
         }
-        let command = OwnCommand::FailoverAll {
-            host: dead,
-            dead: &others,
-            except: &[],
-            fleet: true,
-            reason: None,
-        };
+
         if takes_old_data {
             return Advice::If(condition, format!("{command} --accept-old-data"));
         }

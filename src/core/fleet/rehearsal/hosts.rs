@@ -2,7 +2,7 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
-use crate::core::fleet::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
+use crate::core::fleet::hosts::{Fleet, HostAnswer};
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::inventory::capacity::StartCapacity;
@@ -61,14 +61,7 @@ impl<'a> RehearsedHosts<'a> {
         // A fleet is seen from one host. Any survivor will do, and the dead host gives no answer.
         let mut survivors = survivors.into_iter();
         let here = survivors.next()?;
-        let mut answers = vec![HostAnswer {
-            host: dead.clone(),
-            answer: Err(NoAnswer {
-                kind: NoAnswerKind::NoReaction,
-                detail: String::new(),
-                advice: None,
-            }),
-        }];
+        let mut answers = vec![HostAnswer::of_silence(dead)];
         for inventory in survivors {
             answers.push(HostAnswer {
                 host: self.fleet.contact_name_of(&inventory.host).clone(),
