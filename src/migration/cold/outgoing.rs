@@ -176,8 +176,7 @@ fn settle(
     text_if_arrived: Message,
 ) -> CommandResult {
     let success_reported = failure.is_none();
-    let result = session.settle(migration, success_reported)?;
-    let (settlement, _step_error) = &result;
+    let settlement = session.settle(migration, success_reported)?;
     let (location_text, exit_of_move) = match settlement.outcome {
         // With `None`, the domU simply runs on that host.
         Outcome::Arrived(None) => (Some(text_if_arrived), Exit::Done),
@@ -188,7 +187,7 @@ fn settle(
         // A person has to look at any other outcome. It has its own text, which `report` prints.
         _ => (None, Exit::Undecided),
     };
-    let exit_of_report = session.report(migration, &result, location_text);
+    let exit_of_report = session.report(migration, &settlement, location_text);
     // The higher exit code is the worse one.
     Ok(exit_of_report.max(exit_of_move))
 }

@@ -20,7 +20,7 @@ use crate::core::drbd::Replica;
 use crate::core::fleet::Domu;
 use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
-use crate::core::migration::outcome::Outcome;
+use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::placement::HostRecords;
 use crate::core::replication::thirds;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -31,7 +31,7 @@ use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
-use crate::migration::session::{Session, SettlementAndError};
+use crate::migration::session::Session;
 use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
@@ -46,10 +46,9 @@ use std::time::Duration;
 pub(crate) fn end_migration(
     session: &mut Session<'_>,
     migration: &Migration,
-    settled: &mut SettlementAndError,
+    settled: &mut Settlement,
 ) -> CommandResult<Option<Exit>> {
-    let (settlement, _step_error) = &*settled;
-    if !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
+    if !matches!(settled.outcome, Outcome::RunsNowhere(_)) {
         return Ok(None);
     }
     let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {

@@ -24,7 +24,7 @@ use crate::core::stored::status_file::MigrationState;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::names::HostName;
 use crate::migration::search;
-use crate::migration::session::{self, Session, SettlementAndError};
+use crate::migration::session::{self, Session};
 use crate::msg;
 
 /// Finishes the migration or rolls it back, and prints the outcome. `before` is the domU on this
@@ -54,10 +54,7 @@ pub(super) fn settle(
 }
 
 /// Runs [`Session::settle`].
-fn inspect_and_act(
-    session: &mut Session<'_>,
-    migration: &Migration,
-) -> CommandResult<SettlementAndError> {
+fn inspect_and_act(session: &mut Session<'_>, migration: &Migration) -> CommandResult<Settlement> {
     // A recovery has run no `xl migrate` that could have reported anything.
     let has_xl_reported_success = false;
     session.settle(migration, has_xl_reported_success)
@@ -70,15 +67,11 @@ struct MigrationRecovery<'s, 'a> {
     before: &'s DomuSnapshot,
     migration: Migration,
     scope: RecoveryScope,
-    /// The latest settlement, and for the report the error of a step that has failed.
-    settled: SettlementAndError,
+    /// The result of the latest attempt to settle it.
+    settled: Settlement,
 }
 
 impl MigrationRecovery<'_, '_> {
-    fn settlement(&self) -> &Settlement {
-        &self.settled.0
-    }
-
     fn settle_again(&mut self) -> CommandResult<()> {
         self.settled = inspect_and_act(&mut self.session, &self.migration)?;
         Ok(())
@@ -142,7 +135,7 @@ impl MigrationRecovery<'_, '_> {
     /// Whether there is a reason to look for disconnected replicas.
     fn may_be_disconnected(&self) -> bool {
         // A disconnected replica normally shows among what could not be cleaned up.
-        if !self.settlement().pending.is_empty() {
+        if !self.settled.pending.is_empty() {
             return true;
         }
         // It does not if the peer knows nothing of the migration, as when its machine was replaced.
@@ -162,7 +155,7 @@ impl MigrationRecovery<'_, '_> {
     /// the settlement does not ask for a later `recover`. If it does, the options may not be
     /// restored yet, and DRBD refuses to connect two hosts that differ in `allow-two-primaries`.
     fn may_reconnect(&self) -> bool {
-        let settlement = self.settlement();
+        let settlement = &self.settled;
         let is_known = matches!(
             settlement.outcome,
             Outcome::Arrived(_) | Outcome::Stayed(_) | Outcome::RunsNowhere(_)
@@ -180,7 +173,7 @@ impl MigrationRecovery<'_, '_> {
         }
 
         // `Stayed` has a text if the domain is here but does not run, as when it is paused.
-        let runs_here = matches!(self.settlement().outcome, Outcome::Stayed(None));
+        let runs_here = matches!(self.settled.outcome, Outcome::Stayed(None));
         let exit = self.report_outcome(runs_here);
         self.end_wait_of_target()?;
         if runs_here {
@@ -202,7 +195,7 @@ impl MigrationRecovery<'_, '_> {
         if runs_here && before.migrated_to().is_some() {
             let (domu, us) = (&before.domu, &before.host);
             let text = msg!("{} is running on {}; state file corrected.", domu, us);
-            self.settled.0.outcome = Outcome::Stayed(Some(text));
+            self.settled.outcome = Outcome::Stayed(Some(text));
         }
         let location_text = None;
         self.session
@@ -214,7 +207,7 @@ impl MigrationRecovery<'_, '_> {
     /// That is so if this host died while it sent the domU, and a failover has started the domU on
     /// the target. The target has kept a state entry since, which `RecordArrival` ends.
     fn end_wait_of_target(&self) -> CommandResult<()> {
-        let settlement = self.settlement();
+        let settlement = &self.settled;
         if self.was_source()
             && matches!(settlement.outcome, Outcome::Arrived(_))
             && !settlement.needs_later_recover
@@ -260,7 +253,7 @@ impl MigrationRecovery<'_, '_> {
             |snapshot: &DomuSnapshot| snapshot.domains.is_empty() && !snapshot.is_in_migration();
         let there = self.session.last_peer_snapshot.as_ref();
         let are_both_empty = is_empty(self.before) && there.is_some_and(is_empty);
-        self.settlement().pending.is_empty() && (!self.is_undecided() || are_both_empty)
+        self.settled.pending.is_empty() && (!self.is_undecided() || are_both_empty)
     }
 
     /// Turns `exit` into "unreachable" if nothing was changed and the peer's silence is the reason.
@@ -287,7 +280,7 @@ impl MigrationRecovery<'_, '_> {
     }
 
     fn is_undecided(&self) -> bool {
-        matches!(self.settlement().outcome, Outcome::Undecided(_))
+        matches!(self.settled.outcome, Outcome::Undecided(_))
     }
 }
 

@@ -14,7 +14,7 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::config::migrate_options::CheckedOptions;
-use crate::core::migration::outcome::Outcome;
+use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, plan};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
@@ -25,7 +25,7 @@ use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{caps, last_migration, shutdown_list};
 use crate::migration::progress::Progress;
-use crate::migration::session::{Session, SettlementAndError};
+use crate::migration::session::Session;
 use crate::migration::transfer::{LiveTransfer, TransferFailure};
 use crate::migration::{crash, fail_if_move_cancelled, pause, replicas, session, transfer};
 use crate::msg;
@@ -125,11 +125,10 @@ fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
     sent: &TransferResult,
-) -> CommandResult<SettlementAndError> {
+) -> CommandResult<Settlement> {
     let success_reported = matches!(sent, Ok(true));
     let settled = session.settle(migration, success_reported)?;
-    let (settlement, _step_error) = &settled;
-    let is_rolled_back = matches!(settlement.outcome, Outcome::Stayed(_)) && settlement.is_over();
+    let is_rolled_back = matches!(settled.outcome, Outcome::Stayed(_)) && settled.is_over();
     // The transfer may have failed because the link was cut. So DRBD is checked again when it has
     // had time to notice that, and if it is disconnected, the migration is settled once more.
     if is_rolled_back
@@ -142,7 +141,7 @@ fn settle(
     Ok(settled)
 }
 
-fn has_arrived((settlement, _step_error): &SettlementAndError) -> bool {
+fn has_arrived(settlement: &Settlement) -> bool {
     matches!(settlement.outcome, Outcome::Arrived(_))
 }
 
@@ -152,7 +151,7 @@ fn report_result(
     migration: &Migration,
     here: &DomuSnapshot,
     sent: &TransferResult,
-    settled: &SettlementAndError,
+    settled: &Settlement,
     timing: Message,
 ) -> Exit {
     let (us, domu, to) = (&here.host, &here.domu, &migration.to);
@@ -167,8 +166,7 @@ fn report_result(
     };
     // For any outcome but a plain arrival or rollback, `report` has a sentence of its own.
     let exit = session.report(migration, settled, Some(location_text));
-    let (settlement, _step_error) = settled;
-    match settlement.outcome {
+    match settled.outcome {
         // Even after a clean rollback, the command has not done what was asked.
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,

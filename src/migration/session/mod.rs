@@ -22,11 +22,9 @@ pub(crate) use refusals::{
 pub(crate) use steps::step_line;
 
 use crate::core::fleet::{Domu, Problem};
-use crate::core::migration::outcome::Settlement;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Note;
 use crate::core::words::exit::{Failure, failed};
-use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostStateCache};
@@ -40,9 +38,6 @@ use std::time::Duration;
 /// How long [`Session::settle`] waits for a peer that does not answer, and that DRBD is not
 /// connected to either.
 const DEAD_PEER_LIMIT: Duration = Duration::from_secs(15);
-
-/// The result of [`Session::settle`]: its last decision, and the error of a step that failed.
-pub(crate) type SettlementAndError = (Settlement, Option<Message>);
 
 /// The snapshots of the domU on this host and on the peer. The second is `None` without a migration
 /// key.

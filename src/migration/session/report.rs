@@ -1,7 +1,7 @@
 //! Prints how a migration or a recovery has ended: where the domU is, what is left of the cleanup,
 //! and what a person has to do.
 
-use super::{Session, SettlementAndError};
+use super::Session;
 use crate::core::migration::Migration;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::outcome::{Outcome, Settlement};
@@ -19,10 +19,9 @@ impl Session<'_> {
     pub(crate) fn report(
         &self,
         migration: &Migration,
-        settled: &SettlementAndError,
+        settlement: &Settlement,
         location_text: Option<Message>,
     ) -> Exit {
-        let (settlement, step_error) = settled;
         let mut exit = self.print_outcome(migration, &settlement.outcome, location_text);
         if self.has_arrived_on_emptied_host(migration, &settlement.outcome) {
             // This is not `Exit::Failed`, because `--wait` would then try again, and find nothing
@@ -30,7 +29,7 @@ impl Session<'_> {
             exit = Exit::Undecided;
             self.warn_that_target_may_reboot(migration);
         }
-        if let Some(why) = step_error {
+        if let Some(why) = &settlement.step_error {
             exit = exit.max(Exit::Failed);
             self.context.err(msg!("Cleanup failed: {}", why));
         }
@@ -38,7 +37,7 @@ impl Session<'_> {
             exit = exit.max(Exit::Failed);
             self.context.err(msg!("Cleanup pending: {}", what));
         }
-        self.print_what_to_do(settlement, step_error.is_some());
+        self.print_what_to_do(settlement);
         exit
     }
 
@@ -106,7 +105,8 @@ impl Session<'_> {
     }
 
     /// Prints the advice of the last decision, and whether to run `recover`.
-    fn print_what_to_do(&self, settlement: &Settlement, has_cleanup_failed: bool) {
+    fn print_what_to_do(&self, settlement: &Settlement) {
+        let has_cleanup_failed = settlement.step_error.is_some();
         // The advice for a domU that runs nowhere would start it. It is left out if the cleanup has
         // failed: two Primaries may still be allowed, so the domU could be started on two hosts.
         let is_advice_unsafe =

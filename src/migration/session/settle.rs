@@ -9,7 +9,7 @@
 //! a lost connection. Only such a peer is waited for. If it denies the key, for instance, waiting
 //! would not help.
 
-use super::{BothSnapshots, DEAD_PEER_LIMIT, Session, SettlementAndError};
+use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
 use crate::core::action::{Action, Side, Step};
 use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_connected;
@@ -65,17 +65,16 @@ impl Session<'_> {
         &mut self,
         migration: &Migration,
         success_reported: bool,
-    ) -> Result<SettlementAndError, Failure> {
+    ) -> Result<Settlement, Failure> {
         let mut settle_loop = SettleLoop::new(self, migration, success_reported);
-        let settlement = settle_loop.run()?;
-        let (is_placement_saved, step_error) =
-            (settle_loop.is_placement_saved, settle_loop.step_error);
+        let mut settlement = settle_loop.run()?;
+        settlement.step_error = settle_loop.step_error;
         // If the domU was taken over from a dead home, the record of that has to move with it. The
         // loop does that only if the peer answers, so it may still be left to do.
-        if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
+        if matches!(settlement.outcome, Outcome::Arrived(_)) && !settle_loop.is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
-        Ok((settlement, step_error))
+        Ok(settlement)
     }
 
     /// A shortcut after `xl` has reported success: writes the state file here, and asks the target

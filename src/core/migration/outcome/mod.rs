@@ -71,6 +71,8 @@ pub(crate) struct Settlement {
     pub needs_later_recover: bool,
     /// What a person can do.
     pub advice: Vec<Advice>,
+    /// The error of a step that has failed. Whoever does the steps sets it in the last decision.
+    pub step_error: Option<Message>,
 }
 
 impl Settlement {
@@ -103,6 +105,7 @@ impl Settlement {
             pending: vec![],
             needs_later_recover: false,
             advice,
+            step_error: None,
         }
     }
 }
