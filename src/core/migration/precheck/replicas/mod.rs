@@ -88,10 +88,8 @@ impl Checks<'_> {
         let (here, to) = (self.here, &self.migration.to);
         // A domU without a domain here needs no Primary. The check of the source objects to it.
         let required_role = (!here.domains.is_empty()).then_some(Role::Primary);
-        let state_problem = match self.link_advice_on_source(on_source, on_target) {
-            Some(advice) => replica_problem(here, on_source, required_role, Some(&advice)),
-            None => one_end::problem_apart_from_links(here, on_source, required_role),
-        };
+        let link_advice = self.link_advice_on_source(on_source, on_target);
+        let state_problem = replica_problem(here, on_source, required_role, link_advice.as_ref());
         self.add_problem(Check::Drbd, state_problem);
 
         let data_problem = target_data::mismatch_problem(here, self.there, on_source, to)
@@ -139,17 +137,10 @@ impl Checks<'_> {
             return self.add_problem(Check::Drbd, Some(problem));
         };
         let required_role = Some(Role::Secondary);
-        let state_problem = if has_replication_problem(&on_source.replica) {
-            // That was reported for the source. The target's connections would only show it again.
-            one_end::problem_apart_from_links(there, on_target, required_role)
-        } else {
-            replica_problem(
-                there,
-                on_target,
-                required_role,
-                Some(&advice_to_restore_link()),
-            )
-        };
+        // What was reported for the source, the target's connections would only show again.
+        let is_reported = has_replication_problem(&on_source.replica);
+        let link_advice = (!is_reported).then(advice_to_restore_link);
+        let state_problem = replica_problem(there, on_target, required_role, link_advice.as_ref());
         self.add_problem(Check::Drbd, state_problem);
 
         let device_problem = drbd_conf::device_problem(here, &there.host, on_target);

@@ -33,15 +33,6 @@ pub(crate) fn replica_problem(
         .or_else(|| own_disk_problem(resource, host))
 }
 
-/// Like [`replica_problem`], if what is wrong with the links is reported for the other end.
-pub(super) fn problem_apart_from_links(
-    end: &DomuSnapshot,
-    resource: &ResourceSnapshot,
-    required_role: Option<Role>,
-) -> Option<DiskProblem> {
-    replica_problem(end, resource, required_role, None)
-}
-
 fn down_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProblem> {
     if resource.replica.is_up() {
         return None;
