@@ -8,12 +8,12 @@
 use crate::batch::candidates::domu_blocked_by;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BlockedDomu;
+use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::precheck::Objection;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
@@ -47,18 +47,10 @@ pub(super) struct Recovery {
 
 /// How the wait for one interrupted migration has ended.
 enum RecoveryEnd {
-    /// The recovery was run. It has worked if this is [`Exit::Done`].
-    Tried(Exit),
+    /// The recovery was run. It has worked if this is [`Exit::Done`]. A failure is not printed yet.
+    Tried(CommandResult),
     /// Another process is still working on the migration. The message describes that process.
     StillBusy(Message),
-}
-
-/// Why one attempt has not recovered a migration.
-enum RecoverySetback {
-    /// Another process is working on the migration. The message describes that process.
-    Busy(Message),
-    /// The recovery was tried, and has not worked.
-    Failed(Failure),
 }
 
 impl BatchRun<'_> {
@@ -79,20 +71,17 @@ impl BatchRun<'_> {
                 recovery.unrecovered_domus.push(domu.clone());
                 continue;
             }
-            let ended = self.recover(context, entry);
-            recovery.was_tried |= matches!(ended, RecoveryEnd::Tried(_));
-            let (what, advice) = match ended {
-                RecoveryEnd::Tried(Exit::Done) => continue,
-                RecoveryEnd::Tried(exit) => {
-                    if exit == Exit::Undecided {
-                        recovery.undecided_domus.push(domu.clone());
+            let (what, advice) = match self.recover(context, entry) {
+                RecoveryEnd::Tried(result) => {
+                    recovery.was_tried = true;
+                    match context.exit_of(result) {
+                        Exit::Done => continue,
+                        Exit::Undecided => recovery.undecided_domus.push(domu.clone()),
+                        _ => {}
                     }
                     let what = msg!("its interrupted migration could not be recovered");
                     // It has just failed, and has said why.
-                    (
-                        what,
-                        OwnCommand::Recover(domu).as_fix_if(msg!("that is resolved")),
-                    )
+                    (what, recover_afterwards(domu))
                 }
                 RecoveryEnd::StillBusy(holder) => (holder, Advice::Do(msg!("Try again later."))),
             };
@@ -139,31 +128,25 @@ impl BatchRun<'_> {
         let until = context.system.clock() + wait;
         let mut has_reported_wait = false;
         loop {
-            let setback = match describe_lock_holder(context, entry) {
-                Some(holder) => RecoverySetback::Busy(holder),
-                None => match recover::end_interrupted_migration(context, &entry.domu) {
-                    Ok(exit) => return RecoveryEnd::Tried(exit),
-                    Err(failure) => RecoverySetback::Failed(failure),
-                },
+            let end = match describe_lock_holder(context, entry) {
+                Some(holder) => RecoveryEnd::StillBusy(holder),
+                None => {
+                    RecoveryEnd::Tried(recover::end_interrupted_migration(context, &entry.domu))
+                }
             };
             // Waiting helps only if another process is at work. A refusal may mean that too: the
             // recovery is refused if a process has taken the domU's lock since the check above.
             // That is not told apart from other refusals, so each of them is tried again.
-            let is_worth_waiting = match &setback {
-                RecoverySetback::Busy(_) => true,
-                RecoverySetback::Failed(failure) => failure.exit == Exit::Refused,
+            let is_worth_waiting = match &end {
+                RecoveryEnd::StillBusy(_) => true,
+                RecoveryEnd::Tried(Ok(_)) => false,
+                RecoveryEnd::Tried(Err(failure)) => failure.exit == Exit::Refused,
             };
             if !is_worth_waiting
                 || context.system.clock() >= until
                 || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
-                return match setback {
-                    RecoverySetback::Busy(holder) => RecoveryEnd::StillBusy(holder),
-                    RecoverySetback::Failed(failure) => {
-                        context.err(failure.text());
-                        RecoveryEnd::Tried(failure.exit)
-                    }
-                };
+                return end;
             }
             if !has_reported_wait {
                 has_reported_wait = true;
