@@ -25,12 +25,6 @@ pub(super) struct Visitor {
     pub home: HostName,
 }
 
-/// The snapshots of a domU on its current host and on its home.
-struct HomewardSnapshots {
-    source: DomuSnapshot,
-    target: DomuSnapshot,
-}
-
 /// Prints what speaks against migrating these domUs home. Returns the exit codes of all checks,
 /// which the caller combines into one. A domU that passes by itself and is blocked in the common
 /// plan adds two codes, one for each check.
@@ -45,9 +39,9 @@ pub(super) fn check_migrations_home(
     let mut inspected = Vec::new();
     for visitor in visitors {
         match inspect_both_hosts(context, us, visitor) {
-            Ok(snapshots) => {
-                let home = check_home(context, &mut planner, &visitor.home, &snapshots);
-                inspected.push((visitor, snapshots.source, home));
+            Ok((source, target)) => {
+                let home = check_home(context, &mut planner, &visitor.home, &source, &target);
+                inspected.push((visitor, source, home));
             }
             Err(failure) => {
                 context.err(msg!("{}: {}", visitor.domu, failure.text()));
@@ -88,7 +82,7 @@ fn inspect_both_hosts(
     context: Context<'_>,
     us: &HostName,
     visitor: &Visitor,
-) -> CommandResult<HomewardSnapshots> {
+) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
     let (system, domu) = (context.system, &visitor.domu);
     // The snapshot also shows the resources in `known`, even if that host's config lacks them.
     let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
@@ -101,7 +95,7 @@ fn inspect_both_hosts(
     let source = inspect(&visitor.host, &[])?;
     let resources: Vec<ResourceName> = source.resources().cloned().collect();
     let target = inspect(&visitor.home, &resources)?;
-    Ok(HomewardSnapshots { source, target })
+    Ok((source, target))
 }
 
 /// Checks the home as the target of the migration.
@@ -109,16 +103,17 @@ fn check_home(
     context: Context<'_>,
     planner: &mut Planner,
     home: &HostName,
-    snapshots: &HomewardSnapshots,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
 ) -> TargetOption {
     let migration = Migration {
         home: Some(home.clone()),
         ..Migration::to(home, Moment::from(context.system.now()))
     };
-    let mut home_as_target = planner.check_target(&snapshots.source, &snapshots.target, &migration);
+    let mut home_as_target = planner.check_target(source, target, &migration);
     // `rebalance` has the home run `reverse`. So the source must also be willing to send the domU
     // when the home asks for it, which the checks of a migration do not cover.
-    let refusal_of_source = precheck::refusal_to_send(&snapshots.source, home);
+    let refusal_of_source = precheck::refusal_to_send(source, home);
     home_as_target.objections.extend(refusal_of_source);
     home_as_target
 }

@@ -46,13 +46,6 @@ const ALL_DOMUS: &[DomuName] = &[];
 /// How often the hosts are searched for what needs `recover`.
 const MAX_RECOVERY_ROUNDS: usize = 4;
 
-/// Whether the operator still has to be asked before anything is changed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum RebalanceConsent {
-    Given,
-    ToBeAsked,
-}
-
 pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| rebalance(context, args))
 }
@@ -71,28 +64,28 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     }
 }
 
-fn rebalance_fleet(context: Context<'_>, fleet: Fleet, args: &RebalanceArgs) -> CommandResult {
-    let us = &fleet.here.host;
+fn rebalance_fleet(context: Context<'_>, mut fleet: Fleet, args: &RebalanceArgs) -> CommandResult {
     // `recover` would fail for each of these, and ask for the same choice.
     let split = recover::choice::explain_together(context, &fleet, &args.except);
     let mut to_recover = domus_to_recover(context, &fleet, args);
     to_recover.retain(|task| !split.contains(&task.domu));
-    let recovered = Vec::from_iter(split.into_iter().map(|domu| (domu, Exit::Failed)));
+    let mut recovered = Vec::from_iter(split.into_iter().map(|domu| (domu, Exit::Failed)));
     announce_recoveries(context, &to_recover);
-    if !args.dry_run && !to_recover.is_empty() {
-        return recover_and_migrate(context, us, args, to_recover, recovered);
+    let recovers_first = !args.dry_run && !to_recover.is_empty();
+    if recovers_first {
+        // The one question comes before the first recovery, so it covers the migrations too.
+        if !args.yes {
+            context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
+        }
+        match recover_in_rounds(context, &fleet.here.host, args, to_recover, &mut recovered)? {
+            Some(afterwards) => fleet = afterwards,
+            None => return Ok(Exit::Failed),
+        }
+    } else if !args.dry_run && has_resync(&fleet, args) {
+        fleet = wait_for_resyncs(context, args)?;
     }
-    let fleet = if !args.dry_run && has_resync(&fleet, args) {
-        wait_for_resyncs(context, args)?
-    } else {
-        fleet
-    };
-    let consent = if args.yes {
-        RebalanceConsent::Given
-    } else {
-        RebalanceConsent::ToBeAsked
-    };
-    let exit = repair_and_migrate(context, &fleet, args, consent, &recovered)?;
+    let is_confirmed = args.yes || recovers_first;
+    let exit = repair_and_migrate(context, &fleet, args, is_confirmed, &recovered)?;
     Ok(if args.dry_run {
         exit
     } else {
@@ -106,26 +99,23 @@ fn announce_recoveries(context: Context<'_>, tasks: &[RecoveryTask]) {
     }
 }
 
-/// Runs the recoveries of step 1, and goes on with the other steps. The one question comes before
-/// the first recovery, so it covers the migrations too.
-fn recover_and_migrate(
+/// Runs the recoveries of step 1, adds them to `recovered`, and returns the fleet as it is after
+/// step 2. `None`: the command was cancelled.
+fn recover_in_rounds(
     context: Context<'_>,
     us: &HostName,
     args: &RebalanceArgs,
     mut to_recover: Vec<RecoveryTask>,
-    mut recovered: Vec<(DomuName, Exit)>,
-) -> CommandResult {
-    if !args.yes {
-        context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
-    }
+    recovered: &mut Vec<(DomuName, Exit)>,
+) -> CommandResult<Option<Fleet>> {
     let mut rounds = 0;
     loop {
         let earlier_count = recovered.len();
         for RecoveryTask { domu, host } in to_recover {
             if context.should_stop() {
-                return Ok(Exit::Failed);
+                return Ok(None);
             }
-            let exit = recover_on(context, us, &domu, &host);
+            let exit = exit_for(context, &domu, recover::on_host(context, us, &domu, &host));
             recovered.push((domu, exit));
         }
         let fleet = wait_for_resyncs(context, args)?;
@@ -136,9 +126,7 @@ fn recover_and_migrate(
         to_recover
             .retain(|task| recovered[earlier_count..].contains(&(task.domu.clone(), Exit::Done)));
         if to_recover.is_empty() || rounds == MAX_RECOVERY_ROUNDS {
-            let exit =
-                repair_and_migrate(context, &fleet, args, RebalanceConsent::Given, &recovered)?;
-            return Ok(counting_recoveries(exit, &recovered));
+            return Ok(Some(fleet));
         }
     }
 }
@@ -154,9 +142,9 @@ fn counting_recoveries(exit: Exit, recovered: &[(DomuName, Exit)]) -> Exit {
     }
 }
 
-/// Runs `recover` for the domU on `host`, and prints its failure, if any.
-fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostName) -> Exit {
-    recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
+/// The exit code of a command for one domU. A failure is printed with the domU's name.
+fn exit_for(context: Context<'_>, domu: &DomuName, result: CommandResult) -> Exit {
+    result.unwrap_or_else(|failure| {
         context.err(msg!("{}: {}", domu, failure.text()));
         failure.exit
     })
@@ -199,7 +187,7 @@ fn repair_and_migrate(
     context: Context<'_>,
     fleet: &Fleet,
     args: &RebalanceArgs,
-    consent: RebalanceConsent,
+    is_confirmed: bool,
     recovered: &[(DomuName, Exit)],
 ) -> CommandResult {
     let us = &fleet.here.host;
@@ -227,7 +215,7 @@ fn repair_and_migrate(
         context.out(msg!("No changes made (dry run)."));
         return Ok(combined_exit(&exits));
     }
-    if consent == RebalanceConsent::ToBeAsked {
+    if !is_confirmed {
         let question = if repairs.is_empty() {
             msg!("Migrate them? [y/N]")
         } else {
@@ -241,7 +229,8 @@ fn repair_and_migrate(
             exits.push(Exit::Failed);
             break;
         }
-        exits.push(recover_on(context, us, domu, host));
+        let result = recover::on_host(context, us, domu, host);
+        exits.push(exit_for(context, domu, result));
     }
     exits.extend(bring_all_home(context, us, &visitors));
     Ok(combined_exit(&exits))
@@ -279,12 +268,7 @@ fn bring_all_home(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> 
             exits.push(Exit::Failed);
             break;
         }
-        exits.push(
-            bring_home(context, us, domu, home).unwrap_or_else(|failure| {
-                context.err(msg!("{}: {}", domu, failure.text()));
-                failure.exit
-            }),
-        );
+        exits.push(exit_for(context, domu, bring_home(context, us, domu, home)));
     }
     exits
 }
