@@ -30,21 +30,16 @@ const MAX_SAMPLES: usize = 10;
 /// What is known of how fast this host sends domUs.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MigrationSpeeds {
-    measured: Vec<TargetSamples>,
+    /// The latest migrations to each host.
+    measured: Vec<EarlierMigration>,
     /// The bandwidth limit, for all migrations together.
     bwlimit: Option<Rate>,
 }
 
-/// The latest migrations to one host.
-#[derive(Debug, Clone)]
-struct TargetSamples {
-    to: HostName,
-    samples: Vec<EarlierMigration>,
-}
-
 /// How long one earlier migration took.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct EarlierMigration {
+    to: HostName,
     copy: MemoryCopy,
     /// What the migration took before and after the copy.
     other_seconds: u64,
@@ -77,21 +72,12 @@ impl MigrationSpeeds {
 
     /// Adds a migration that took `seconds` in all, unless its target has enough samples already.
     fn add(&mut self, to: &HostName, copy: MemoryCopy, seconds: u64) {
-        let sample = EarlierMigration {
-            copy,
-            other_seconds: seconds.saturating_sub(copy.seconds),
-        };
-        match self
-            .measured
-            .iter_mut()
-            .find(|measured| measured.to.same_host(to))
-        {
-            Some(known) if known.samples.len() < MAX_SAMPLES => known.samples.push(sample),
-            Some(_) => {}
-            None => self.measured.push(TargetSamples {
+        if self.samples(to).len() < MAX_SAMPLES {
+            self.measured.push(EarlierMigration {
                 to: to.clone(),
-                samples: vec![sample],
-            }),
+                copy,
+                other_seconds: seconds.saturating_sub(copy.seconds),
+            });
         }
     }
 
@@ -102,7 +88,10 @@ impl MigrationSpeeds {
             .scale_to_size(to, size_mib, |copy| copy.seconds)
             .unwrap_or(0);
         let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size_mib));
-        let other_seconds = self.samples(to).iter().map(|sample| sample.other_seconds);
+        let other_seconds = self
+            .samples(to)
+            .into_iter()
+            .map(|sample| sample.other_seconds);
         copy_time.saturating_add(Duration::from_secs(other_seconds.min().unwrap_or(0)))
     }
 
@@ -134,12 +123,9 @@ impl MigrationSpeeds {
         sum.saturating_mul(size_mib).checked_div(memory_mib)
     }
 
-    fn samples(&self, to: &HostName) -> &[EarlierMigration] {
-        let found = self
-            .measured
-            .iter()
-            .find(|measured| measured.to.same_host(to));
-        found.map_or(&[], |measured| &measured.samples)
+    fn samples(&self, to: &HostName) -> Vec<&EarlierMigration> {
+        let all = self.measured.iter();
+        all.filter(|sample| sample.to.same_host(to)).collect()
     }
 
     /// Simulates the migrations, the smallest first and one at a time to each target, and returns
