@@ -9,7 +9,7 @@ use crate::core::drbd::Role;
 use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
+
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::HostName;
@@ -20,22 +20,6 @@ use crate::migration::replicas;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::standby::send::sync_after_command;
-
-/// Like [`inspect_replicas`], but asks no host during an unfinished migration. Its state entry
-/// names the host that matters.
-pub(super) fn inspect_replicas_unless_migrating(
-    context: Context<'_>,
-    here: &DomuSnapshot,
-) -> Vec<DomuSnapshot> {
-    if here
-        .state_entry
-        .as_ref()
-        .is_some_and(StateEntry::is_unfinished)
-    {
-        return Vec::new();
-    }
-    inspect_replicas(context, here)
-}
 
 /// The snapshots of the other hosts that have all of the domU's disks and answer. If there is only
 /// one such host, it is clear which one matters, and it is asked only if the table entry may have

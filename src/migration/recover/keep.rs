@@ -22,8 +22,7 @@ use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::migration::replicas::LONGEST_RESYNC;
-use crate::migration::session::{self, Session};
-use crate::migration::verbosity;
+use crate::migration::{self, session, verbosity};
 use crate::peer::printable;
 use crate::peer::root_login::RootLogin;
 use crate::system::{Call, SleepEnd, quoted};
@@ -47,12 +46,7 @@ pub(crate) fn run(
         let mut locks = Vec::new();
         for domu in &domus {
             let purpose = keep_command(domu.name.as_str(), keeper);
-            locks.push(Session::start(
-                context,
-                &fleet.here.host,
-                &domu.name,
-                &purpose,
-            )?);
+            locks.push(session::lock_domu(context, &domu.name, &purpose)?);
         }
         let repair = SplitRepair {
             context,
@@ -171,18 +165,19 @@ impl SplitRepair<'_> {
             begun.push((domu, self.begin(domu, &plan).map(|()| plan)));
         }
         for (domu, begun) in begun {
-            let ended = begun.and_then(|plan| self.finish(domu, &plan));
-            exits.push(ended.as_ref().map_or(Exit::Failed, |()| Exit::Done));
-            match ended {
-                Ok(()) => context.out(msg!(
-                    "{}: all replicas get the data of {}.",
-                    domu.name,
-                    self.keeper
-                )),
-                Err(failure) => context.err(msg!("{}: {}", domu.name, failure.text())),
+            if let Err(failure) = begun.and_then(|plan| self.finish(domu, &plan)) {
+                context.err(msg!("{}: {}", domu.name, failure.text()));
+                exits.push(Exit::Failed);
+                continue;
             }
+            exits.push(Exit::Done);
+            context.out(msg!(
+                "{}: all replicas get the data of {}.",
+                domu.name,
+                self.keeper
+            ));
             // `rebalance` starts nothing.
-            if exits.last() == Some(&Exit::Done) && domu.current_host().is_none() {
+            if domu.current_host().is_none() {
                 let start =
                     OwnCommand::Start(&domu.name).as_fix_if(msg!("{} should run", domu.name));
                 let start = context.advice(&start.on(self.keeper), &self.fleet.here.host);
@@ -245,9 +240,7 @@ impl SplitRepair<'_> {
 
     /// Runs the steps of the plan that was shown, unless the hosts now lead to another one.
     fn begin(&mut self, domu: &Domu<'_>, shown: &KeepPlan) -> CommandResult<()> {
-        if self.context.should_stop() {
-            return Err(failed(msg!("Cancelled. No changes made.")));
-        }
+        migration::fail_if_cancelled(self.context)?;
         let plan = self.plan(domu, &self.inspect(domu)?);
         let plan = plan.map_err(|why| Failure::of_note(Exit::Failed, why))?;
         if plan.discards != shown.discards {

@@ -13,7 +13,7 @@ use crate::core::fleet::Domu;
 use crate::core::migration::{Migration, split_brain};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
-use crate::core::stored::status_file::{MigrationState, Moment};
+use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::DomuName;
@@ -23,7 +23,7 @@ use crate::host::store::caps;
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::pause;
 use crate::migration::replicas::{self, RepairScope};
-use crate::migration::session::Session;
+use crate::migration::session::{self, Session};
 use crate::msg;
 
 /// Locks the domU, lifts the cap with which a migration may have slowed it, and recovers it.
@@ -45,7 +45,7 @@ pub(super) fn recover(
     // The new domain has that cap too, so it is lifted now, under a new lock.
     if cap_lifted.is_ok()
         && caps::record(domu).known(context.system).is_some()
-        && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
+        && let Ok(_locked) = session::lock_domu(context, domu, &purpose)
     {
         cap_lifted = pause::lift_leftover_cap(context, domu);
     }
@@ -100,7 +100,11 @@ fn find_peer_and_settle(
 
     // An unfinished migration names the peer. Without one, the other hosts with the disks are asked
     // where the domU is.
-    let others = hosts::inspect_replicas_unless_migrating(context, &here);
+    let others = if entry.is_some_and(StateEntry::is_unfinished) {
+        Vec::new()
+    } else {
+        hosts::inspect_replicas(context, &here)
+    };
     let domu_on_hosts = Domu::from_snapshots(&here, &others);
     // The state entry says that the domU went to one host, and it runs on another. Only that name
     // has to be corrected.

@@ -26,13 +26,6 @@ pub(super) const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 /// answer is no error here: it shows in the outcome of the recovery.
 pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
     let here = session.inspect_here()?;
-    let has_third_replica = here
-        .replicas
-        .iter()
-        .any(|snapshot| snapshot.replica.peers.len() >= 2);
-    if !has_third_replica {
-        return Ok(false);
-    }
     let Some(Ok(there)) = session.inspect_peer() else {
         return Ok(false);
     };

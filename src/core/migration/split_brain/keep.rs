@@ -262,11 +262,7 @@ fn check_only_keeper_has_domu(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> R
             let what = msg!("{}: {}", end.host, why);
             return Err(Note::new(what, [Advice::Do(msg!("Fix that first."))]));
         }
-        if let Some(holder) = end
-            .domu_lock_holder
-            .as_ref()
-            .or(end.receive_lock_holder.as_ref())
-        {
+        if let Some(holder) = end.lock_holder() {
             let what = msg!("locked by {}", holder);
             return Err(Note::new(what, [Advice::Do(msg!("Try again later."))]));
         }
