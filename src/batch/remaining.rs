@@ -61,12 +61,9 @@ pub(super) fn remaining_domains(
     }
     // A domU that is on its way here counts even before it has a domain.
     for state_entry in state_entries {
-        let is_arriving = matches!(
-            state_entry.state,
-            MigrationState::Arriving | MigrationState::Returning
-        );
         let name = state_entry.domu.as_str();
-        if is_arriving && !found.iter().any(|remaining| remaining.name == name) {
+        if state_entry.state.is_incoming() && !found.iter().any(|remaining| remaining.name == name)
+        {
             found.push(RemainingDomain::arriving(&state_entry.domu));
         }
     }

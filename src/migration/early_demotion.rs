@@ -60,11 +60,8 @@ pub(super) fn silence_limit_while_freeing(
     here: &DomuSnapshot,
     usual: Duration,
 ) -> SilenceLimitAfterLine {
-    let memory_mib = here
-        .running_domain()
-        .map_or(0, |domain| domain.domain.memory);
     SilenceLimitAfterLine {
         line: TARGET_REPORTS_LINE,
-        limit: usual + xen::freeing_time(memory_mib),
+        limit: usual + xen::freeing_time(here.memory()),
     }
 }

@@ -9,6 +9,7 @@ use crate::core::action::{Action, Step};
 use crate::core::drbd::{Disk, Replica};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::{Advice, Note};
@@ -157,7 +158,7 @@ fn try_repair(
         let resync = Resync::of(mismatch);
         resync.begin(&mut session).map_err(|why| {
             failed(msg!("{}: {}\n  {}", here.domu, mismatch.message(), why))
-                .with_advice(Advice::recover(&here.domu).when(msg!("that is resolved")))
+                .with_advice(recover_afterwards(&here.domu))
         })?;
         drop(session);
         wait_for_resync(context, &here, &resync.resource, deadline)?;

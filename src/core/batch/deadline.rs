@@ -88,10 +88,8 @@ impl MigrationSpeeds {
             .scale_to_size(to, size_mib, |copy| copy.seconds)
             .unwrap_or(0);
         let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size_mib));
-        let other_seconds = self
-            .samples(to)
-            .into_iter()
-            .map(|sample| sample.other_seconds);
+        let samples = self.samples(to);
+        let other_seconds = samples.iter().map(|sample| sample.other_seconds);
         copy_time.saturating_add(Duration::from_secs(other_seconds.min().unwrap_or(0)))
     }
 

@@ -9,7 +9,6 @@ use crate::core::drbd::Role;
 use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
-
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::HostName;

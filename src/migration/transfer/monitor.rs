@@ -93,7 +93,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             here,
             to,
             progress,
-            progress_lines: ProgressLines::new(here),
+            progress_lines: ProgressLines::default(),
             totals: None,
             pause_watch: PauseWatch::new(context, here),
             cancel_reason: None,

@@ -7,9 +7,8 @@ use crate::msg;
 use crate::system::To;
 
 /// Remembers which lines about the progress were printed, so that none is repeated.
+#[derive(Default)]
 pub(super) struct ProgressLines {
-    /// 0 if the domU has no running domain. No progress is shown then.
-    memory_bytes: u64,
     /// Up to how many tenths of the memory a line was printed.
     printed_tenths: u64,
     /// It was printed that changed memory is being sent again.
@@ -17,17 +16,6 @@ pub(super) struct ProgressLines {
 }
 
 impl ProgressLines {
-    pub(super) fn new(here: &DomuSnapshot) -> ProgressLines {
-        let memory_mib = here
-            .running_domain()
-            .map_or(0, |running| running.domain.memory);
-        ProgressLines {
-            memory_bytes: memory_mib << 20,
-            printed_tenths: 0,
-            has_announced_resending: false,
-        }
-    }
-
     /// Shows that `sent_bytes` have been sent so far: on the bar, or else with a line for each
     /// tenth of the memory.
     pub(super) fn show(
@@ -37,7 +25,7 @@ impl ProgressLines {
         progress: &mut Progress<'_>,
         sent_bytes: u64,
     ) {
-        let memory_bytes = self.memory_bytes;
+        let memory_bytes = here.memory() << 20;
         if memory_bytes == 0 {
             return;
         }
