@@ -48,7 +48,7 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
 }
 
 /// The advice for a domU that runs on the target (`there`), although its last writes on the source
-/// (`here`) may not have reached the target's disk.
+/// (`here`) may not have reached the target's disk. `id` is that of its domain there.
 ///
 /// The advice pauses the domU, and then gives two choices, each with one command for either host:
 ///
@@ -61,9 +61,10 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
 pub(super) fn advice_to_choose_disk(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
+    id: u32,
     suspect_resources: &[&ResourceName],
 ) -> Vec<Advice> {
-    let (domu, tool, id) = (&here.domu, there.toolstack, domain_id_or_placeholder(there));
+    let (domu, tool) = (&here.domu, there.toolstack);
     let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
     if let Some(remove_policies) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
@@ -171,12 +172,6 @@ pub(crate) fn advice_to_unpause_or_destroy(end: &DomuSnapshot, domain: &DomainSn
         None => return Advice::Do(msg!("Try again later.")),
     };
     Advice::If(condition, command).on(&end.host)
-}
-
-/// The id of the domain under the domU's own name, or a placeholder if there is none.
-pub(super) fn domain_id_or_placeholder(end: &DomuSnapshot) -> String {
-    end.domain_named(DomainNameKind::Plain)
-        .map_or("ID".to_string(), |plain| plain.domain.id.to_string())
 }
 
 /// The command that lets a suspended domain go on under the domU's name. `save -c` saves a domain

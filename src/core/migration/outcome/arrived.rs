@@ -2,7 +2,7 @@
 //! whether they have all that it wrote on the source (`here`).
 
 use super::{BothHosts, Outcome, Settlement};
-use crate::core::migration::by_hand::{advice_to_choose_disk, domain_id_or_placeholder};
+use crate::core::migration::by_hand::advice_to_choose_disk;
 use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::words::advice::Advice;
@@ -13,7 +13,8 @@ use crate::msg;
 
 impl BothHosts<'_> {
     /// The outcome when the domU executes on the target, or is paused there because of option `-p`.
-    pub(super) fn arrived(&self) -> Settlement {
+    /// `id` is that of its domain there.
+    pub(super) fn arrived(&self, id: u32) -> Settlement {
         let (here, there) = (self.here, self.there);
         // After a cold move nothing is checked here. The start has checked the disks, and a guest
         // that boots may take minutes to connect them.
@@ -23,7 +24,7 @@ impl BothHosts<'_> {
         let mut problems = arrival::disk_problems(there);
         let mut advice = Vec::new();
         if !problems.is_empty() {
-            let (tool, id) = (there.toolstack, domain_id_or_placeholder(there));
+            let tool = there.toolstack;
             let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
             advice = vec![
                 Advice::See(format!("{tool} block-list {id}")).on(&there.host),
@@ -39,7 +40,7 @@ impl BothHosts<'_> {
                 there.host,
                 join(&suspect_resources, ", ")
             ));
-            advice = advice_to_choose_disk(here, there, &suspect_resources);
+            advice = advice_to_choose_disk(here, there, id, &suspect_resources);
         }
         let outcome = if problems.is_empty() {
             Outcome::Arrived(None)

@@ -125,7 +125,7 @@ impl BothHosts<'_> {
             // [source plain, source sent, target plain, target incoming]
 
             // It executes on the target, and the source has no domain under the plain name.
-            [None, _, Some((_, Liveness::Executing)), _] => self.arrived(),
+            [None, _, Some((domain, Liveness::Executing)), _] => self.arrived(domain.domain.id),
             // It executes on the source, and the target has no domain under the plain name.
             [Some((domain, Liveness::Executing)), None, None, _] => {
                 // If the state file has the domU away, it may have been started here a second time,
@@ -181,7 +181,9 @@ impl BothHosts<'_> {
                 single_step(here, Step::there(Action::AdoptIncoming { id }))
             }
             // The operator has asked for it to stay paused, with `-p`.
-            [None, _, Some((_, Liveness::Paused)), None] if leave_paused => self.arrived(),
+            [None, _, Some((domain, Liveness::Paused)), None] if leave_paused => {
+                self.arrived(domain.domain.id)
+            }
             // It has its plain name, so it was given permission to run, but it was not unpaused.
             [
                 None,
