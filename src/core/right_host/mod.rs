@@ -58,11 +58,6 @@ pub(crate) enum CommandIntent {
 }
 
 impl TypedCommand {
-    /// The command as it was typed, for use in advice.
-    pub(crate) fn as_typed(&self) -> OwnCommand<'_> {
-        OwnCommand::AsTyped(&self.line)
-    }
-
     /// A note that says where `domu` is, and what to type. `None` if the command may well belong on
     /// this host, or if nothing is known about the domU's place.
     ///
@@ -119,7 +114,7 @@ impl TypedCommand {
             return Some(show_fleet);
         }
         let instead = self.advice_instead_of_repeating(domu);
-        let mut repeat = self.as_typed().as_fix();
+        let mut repeat = Advice::Fix(self.line.clone());
         // Only its own host knows where a domU may go that does not run under its entry.
         let runs_under_entry = domu
             .current_host()
@@ -137,7 +132,9 @@ impl TypedCommand {
         let home = answering_home(domu)?;
         match self.intent {
             // If the home is in maintenance, the advice adds that this has to end first.
-            CommandIntent::Reverse => Some(home.advice_to_bring_here(self.as_typed().as_fix())),
+            CommandIntent::Reverse => {
+                Some(home.advice_to_bring_here(Advice::Fix(self.line.clone())))
+            }
             // The start would fail at a home that has no config. The advice is to put one there.
             CommandIntent::Start if !home.has_config && domu.current_host().is_none() => {
                 Some(home.how_to_start(&domu.name))

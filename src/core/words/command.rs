@@ -110,9 +110,6 @@ pub(crate) enum OwnCommand<'a> {
     NotDeadInAnyRelease(&'a HostName),
     Power(&'a HostName),
     PowerOn(&'a HostName),
-
-    /// A command line as a person has typed it.
-    AsTyped(&'a str),
 }
 
 impl<'a> OwnCommand<'a> {
@@ -166,7 +163,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::ReplaceConfig(domu) => {
                 write!(f, "xen-migrate check {domu} --replace-config")
             }
-            OwnCommand::AsTyped(line) => f.write_str(line),
+
             OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::StartAsAtBoot(domu) => write!(f, "xen-drbd-auto start {domu}"),
