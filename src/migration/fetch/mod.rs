@@ -34,15 +34,6 @@ use preparation::{prepare, undo_preparation};
 use request::{FetchReply, ask_to_send};
 use std::time::Duration;
 
-/// The options of one `reverse`.
-#[derive(Clone, Copy)]
-pub(super) struct FetchRequest<'r> {
-    /// The options that are sent to the peer.
-    pub options: &'r [String],
-    /// The value of `--timeout`. This host enforces it, so the peer need not know of it.
-    pub timeout: Option<Duration>,
-}
-
 impl FetchReply {
     /// Whether it is certain that the peer has changed nothing.
     fn is_peer_unchanged(&self) -> bool {
@@ -54,12 +45,14 @@ impl FetchReply {
 }
 
 /// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
-/// before the migration, and `found` has that peer and its snapshot.
+/// before the migration, and `found` has that peer and its snapshot. The peer gets the
+/// `options`. This host enforces `--timeout`, so the peer need not know of it.
 pub(super) fn fetch_live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     found: &DomuSearchResult<'_>,
-    request: FetchRequest<'_>,
+    mut options: Vec<String>,
+    timeout: Option<Duration>,
     recording: &mut HistoryRecorder<'_>,
 ) -> CommandResult {
     let (context, source) = (session.context, &found.peer.host);
@@ -69,16 +62,15 @@ pub(super) fn fetch_live(
     let send_method = found.there.capabilities().send_method;
     prepare(session, send_method, here, source)?;
 
-    let mut options = request.options.to_vec();
     options.extend(wire::options_for_source(context, &found.there).arguments());
     // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
     // one only with `xl`, and if the peer has a migration key. Otherwise the operator is warned
     // that the timeout has no effect.
     let has_receiver = send_method == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
-    if request.timeout.is_some() && !has_receiver {
+    if timeout.is_some() && !has_receiver {
         wire::warn_that_option_has_no_effect(context, "timeout");
     }
-    let reply = ask_to_send(session, &found.peer, &options, request.timeout);
+    let reply = ask_to_send(session, &found.peer, &options, timeout);
     recording.note_pause(reply.pause);
     if send_method == SendMethod::Keyless && reply.is_peer_unchanged() && session.is_replicating() {
         let after = session.inspect_here()?;

@@ -34,7 +34,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::{conflicts, details, hostname};
 use crate::host::store::history::HistoryRecorder;
-use crate::migration::fetch::{self, FetchRequest};
+use crate::migration::fetch;
 use crate::migration::search::{DomuSearchResult, find};
 use crate::migration::session::Session;
 use crate::migration::{self, checks, cold, events, replicas, retired, verbosity};
@@ -178,11 +178,8 @@ fn fetch_live(
     let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
         .with_source(&there.host)
         .with_target(us);
-    let request = FetchRequest {
-        options: &options,
-        timeout: flags.live_timeout(),
-    };
-    let fetched = fetch::fetch_live(session, facts.here, found, request, &mut recording);
+    let timeout = flags.live_timeout();
+    let fetched = fetch::fetch_live(session, facts.here, found, options, timeout, &mut recording);
     recording.end_with(fetched)
 }
 
