@@ -163,7 +163,6 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::ReplaceConfig(domu) => {
                 write!(f, "xen-migrate check {domu} --replace-config")
             }
-
             OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::StartAsAtBoot(domu) => write!(f, "xen-drbd-auto start {domu}"),
