@@ -199,16 +199,18 @@ fn find_config(
     }
     standby::copies::make_if_missing(context.system, host_state, domu);
     single::find_config(context, host_state, domu)
-        .map_err(|failure| failure_if_startable_elsewhere(context, domu).unwrap_or(failure))
+        .map_err(|failure| with_next_step(context, domu, failure))
 }
 
-/// A more helpful failure for a domU that has no config or disk here: it names a host that can
-/// start the domU. `None` if no such host is found, or if the domU has a domain on any host.
-fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Option<Failure> {
-    let fleet = fleet::ask_all(context, std::slice::from_ref(name)).ok()?;
+/// A more helpful `failure` for a domU that has no config or disk here: it names a host that can
+/// start the domU. It stays as it is if the domU has a domain on any host.
+fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Failure {
+    let Ok(fleet) = fleet::ask_all(context, std::slice::from_ref(name)) else {
+        return failure;
+    };
     let domu = fleet.domu(name);
     if domu.hosts.iter().any(|on_host| !on_host.domains.is_empty()) {
-        return None;
+        return failure;
     }
     // A host shows only the disks that its drbd.conf has, but the lists name all.
     let has_all_disks = |there: &DomuOnHost<'_>| {
@@ -219,14 +221,19 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
         resources.all(|resource| there.disk(resource).is_some())
     };
     let mut others = domu.on_other_answering_hosts().iter();
-    let there = others.find(|there| there.can_start() && has_all_disks(there))?;
+    let Some(there) = others.find(|there| there.can_start() && has_all_disks(there)) else {
+        if domu.is_half_moved_from(&fleet.here.host) {
+            return failure.with_advice(OwnCommand::StatusOfFleet.as_see());
+        }
+        return failure;
+    };
     let text = msg!(
         "{} cannot start here, but {} has its disks.",
         name,
         there.host
     );
     let advice = OwnCommand::failover(name).as_fix_if(msg!("it should run"));
-    Some(Failure::new(Exit::Usage, text).with_advice(advice.on(there.host)))
+    Failure::new(Exit::Usage, text).with_advice(advice.on(there.host))
 }
 
 /// Starts the domU, and records the attempt in the history. If the start fails, the state entry is

@@ -73,9 +73,6 @@ fn typed_reason(job: &Job) -> Option<String> {
 
 /// For a domU that is left down. `None` if no host could start it.
 pub(super) fn failover_if_wanted(job: &Job, orphan: &Orphan, us: &HostName) -> Option<Advice> {
-    if orphan.is_held_up {
-        return None;
-    }
     let advice = failover_advice_if(job, &orphan.domu, msg!("it should run"));
     Some(advice.on(orphan.start_on.as_ref()?).as_seen_from(us))
 }

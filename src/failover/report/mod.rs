@@ -201,13 +201,11 @@ fn report_skipped(
     orphans: &Orphans,
     result: &mut FailoverResult,
 ) {
-    for (orphan @ Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
+    for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
         let host = start_on.as_ref().unwrap_or(us);
         let text = msg!("{} is not started: {}", domu, reason.describe());
         let advice = match reason {
             SkipReason::Refused(refusal) => refusal.advice.clone(),
-            // No config helps while a disk has moved away.
-            SkipReason::OtherDisks(_) if orphan.is_held_up => vec![OwnCommand::Disks.as_see()],
             // The config has to be corrected first, or the domU would start on the wrong disks.
             SkipReason::OtherDisks(_) => {
                 // An offer is a peer's config that waits here for `check --replace-config`.

@@ -140,12 +140,8 @@ fn report_orphans_with_old_data(
             && let Some(disk) = &orphan.maybe_old_disk_state
             && !already_warned.contains(domu)
         {
-            let advice = if orphan.is_held_up {
-                OwnCommand::StatusOfFleet.as_see()
-            } else {
-                let failover = failover_advice_if(job, domu, msg!("its last writes may be lost"));
-                failover.on(host).as_seen_from(us)
-            };
+            let advice = failover_advice_if(job, domu, msg!("its last writes may be lost"));
+            let advice = advice.on(host).as_seen_from(us);
             let text = old_data_message(domu, host, disk);
             report_not_tried(context, To::Out, [domu], Note::new(text, [advice]), result);
         }

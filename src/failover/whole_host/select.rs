@@ -159,7 +159,7 @@ pub(super) fn orphans_uncertain_on(orphans: &Orphans, host: &HostName) -> Vec<Do
     orphans
         .to_start
         .iter()
-        .filter(|orphan| orphan.needs_consent_on(host))
+        .filter(|orphan| orphan.may_be_old_on(host))
         .map(|orphan| orphan.domu.clone())
         .collect()
 }

@@ -172,7 +172,7 @@ impl MissingHosts<'_> {
 /// failover by name starts them.
 fn commands_for_stopped_at_home(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     let mut commands = Vec::new();
-    for orphan in orphans.stopped_at_home.iter().filter(|it| !it.is_held_up) {
+    for orphan in &orphans.stopped_at_home {
         let condition = match orphan.maybe_old_disk_state {
             Some(_) => msg!("{} is dead and its last writes may be lost", dead),
             None => msg!("{} is dead", dead),

@@ -33,6 +33,8 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::placement::Keeper;
 use crate::core::standby::selection::SkipReason;
 use crate::core::stored::notes::StopMark;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, has_host};
 
@@ -100,10 +102,12 @@ impl Orphans {
                 OrphanCase::KeptOff(mark) => orphans.kept_off.push((orphan, mark)),
                 OrphanCase::MaybeKeptOff(why) => orphans.maybe_kept_off.push((orphan, why)),
                 OrphanCase::Skipped(mut reason) => {
+                    // No config helps while a disk has moved away.
                     if matches!(reason, SkipReason::OtherDisks(_))
-                        && let Some(moves) = standby.and_then(|it| domu.uniting_moves(it, dead))
+                        && let Some(host) = standby.filter(|it| domu.is_half_moved_from(it))
                     {
-                        reason = SkipReason::Refused(moves);
+                        let see = Note::new(reason.describe(), [OwnCommand::Disks.as_see()]);
+                        reason = SkipReason::Refused(domu.uniting_moves(host, dead).unwrap_or(see));
                     }
                     orphans.skipped.push((orphan, reason));
                 }

@@ -190,7 +190,7 @@ impl<'a> Domu<'a> {
             for orphan in Orphans::of([&seen], dead).to_start {
                 let age = OldData::of(orphan.maybe_old_disk_state.as_ref());
                 let is_accepted = accepts_old_data
-                    && orphan.needs_consent_on(host)
+                    && orphan.may_be_old_on(host)
                     && (takes_outdated || age != OldData::Outdated);
                 if orphan.is_ready_on(host) || is_accepted {
                     hosts.push(host.clone());

@@ -47,9 +47,6 @@ pub struct Orphan {
     /// host may have gone on without it.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub maybe_old_disk_state: Option<Disk>,
-    /// A failover on `start_on` is refused until a move has ended.
-    #[serde(skip)]
-    pub is_held_up: bool,
 }
 
 impl Orphan {
@@ -62,11 +59,6 @@ impl Orphan {
     /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_some()
-    }
-
-    /// The case of [`Self::may_be_old_on`] in which only the operator's consent is missing.
-    pub(crate) fn needs_consent_on(&self, host: &HostName) -> bool {
-        self.may_be_old_on(host) && !self.is_held_up
     }
 }
 
@@ -81,7 +73,7 @@ impl Domu<'_> {
             // The preferences, most important first. `false` sorts before `true`.
             (
                 // All its disks.
-                self.is_half_moved_from(on_host),
+                self.is_half_moved_from(on_host.host),
                 // The newest data.
                 OldData::of(oldest_state(on_host).as_ref()),
                 // An interrupted migration of the domU, because no other host may start it then.
@@ -97,7 +89,6 @@ impl Domu<'_> {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
             maybe_old_disk_state: best.and_then(oldest_state),
-            is_held_up: best.is_some_and(|it| self.is_half_moved_from(it)),
         }
     }
 
@@ -132,8 +123,8 @@ impl Domu<'_> {
     }
 
     /// Whether moves have left that host with only some of the disks.
-    fn is_half_moved_from(&self, on_host: &DomuOnHost<'_>) -> bool {
-        !self.disks_moved_from(on_host.host).is_empty()
+    pub(crate) fn is_half_moved_from(&self, host: &HostName) -> bool {
+        !self.disks_moved_from(host).is_empty()
     }
 
     fn disks_moved_from(&self, host: &HostName) -> Vec<&ResourceName> {
