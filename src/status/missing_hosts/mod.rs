@@ -9,8 +9,7 @@ mod commands;
 
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
-    Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind, Orphan, Orphans, PlanLimits,
-    Problem, RoomPlan,
+    Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind, Orphan, Orphans, Problem, RoomPlan,
 };
 use crate::core::standby::selection::SkipReason;
 use crate::core::words::advice::{self, Advice, Note};
@@ -141,20 +140,10 @@ impl<'a> MissingHosts<'a> {
             .iter()
             .filter(|domu| !self.cluster_domus.contains(&domu.name));
         let dead = std::slice::from_ref(dead);
-        let mut orphans = Orphans::of(domus.clone(), dead);
-        let plan = self
-            .fleet
-            .plan_failover(domus, dead, PlanLimits::WITH_OLD_DATA);
-        for mut orphan in std::mem::take(&mut orphans.to_start) {
+        let (mut orphans, plan) = self.fleet.foresee_failover(domus, dead);
+        for orphan in &mut orphans.to_start {
             if let Some(host) = plan.host_of(&orphan.domu) {
                 orphan.start_on = Some(host.clone());
-            }
-            let domu = self.domus.iter().find(|domu| domu.name == orphan.domu);
-            match domu.and_then(Domu::responder_in_the_way) {
-                Some(why) => orphans
-                    .skipped
-                    .push((orphan, SkipReason::Refused(why.into()))),
-                None => orphans.to_start.push(orphan),
             }
         }
         (orphans, plan)

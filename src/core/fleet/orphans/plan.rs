@@ -11,7 +11,7 @@ use super::start_host::{OldData, oldest_state};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::capacity::DomuStartNeeds;
-use crate::core::standby::selection::start_order_on;
+use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, unique};
@@ -24,14 +24,6 @@ pub(crate) struct PlanLimits<'a> {
     pub accepts_old_data: bool,
     /// These starts have been tried, and are not planned again.
     pub tried: &'a [(DomuName, HostName)],
-}
-
-impl PlanLimits<'_> {
-    /// For advice, which leaves the question about old data to the failover.
-    pub(crate) const WITH_OLD_DATA: PlanLimits<'static> = PlanLimits {
-        accepts_old_data: true,
-        tried: &[],
-    };
 }
 
 impl Fleet {
@@ -56,11 +48,38 @@ impl Fleet {
         RoomPlan::new(requests, &self.free_memory())
     }
 
+    /// What a failover with the consent to old data would do, for advice. A responder is only
+    /// foreseen here: the failover itself leaves it to the host that starts the domU, which may be
+    /// connected to it, or get its answer.
+    pub(crate) fn foresee_failover<'a: 'd, 'd>(
+        &self,
+        domus: impl IntoIterator<Item = &'d Domu<'a>>,
+        dead: &[HostName],
+    ) -> (Orphans, RoomPlan) {
+        let mut domus = Vec::from_iter(domus);
+        let mut orphans = Orphans::of(domus.clone(), dead);
+        for orphan in std::mem::take(&mut orphans.to_start) {
+            let domu = domus.iter().find(|domu| domu.name == orphan.domu);
+            match domu.and_then(|domu| domu.responder_in_the_way()) {
+                Some(why) => {
+                    domus.retain(|domu| domu.name != orphan.domu);
+                    let reason = SkipReason::Refused(why.into());
+                    orphans.skipped.push((orphan, reason));
+                }
+                None => orphans.to_start.push(orphan),
+            }
+        }
+        let limits = PlanLimits {
+            accepts_old_data: true,
+            tried: &[],
+        };
+        (orphans, self.plan_failover(domus, dead, limits))
+    }
+
     /// Those of `domus` that are down, and that a failover is known not to start. Advice excepts
     /// them, so that it promises only what the command will do.
     pub(crate) fn domus_left_down(&self, domus: &[Domu<'_>], dead: &[HostName]) -> Vec<DomuName> {
-        let orphans = Orphans::of(domus, dead);
-        let plan = self.plan_failover(domus, dead, PlanLimits::WITH_OLD_DATA);
+        let (orphans, plan) = self.foresee_failover(domus, dead);
         let skipped = orphans.skipped.iter();
         let refused = skipped.filter(|(_, why)| why.may_have_been_running());
         let without_host = orphans.to_start.iter().filter(|it| it.start_on.is_none());
@@ -69,8 +88,6 @@ impl Fleet {
         left.extend(orphans.maybe_running_elsewhere.iter().map(|(domu, _)| domu));
         left.extend(plan.without_room.iter().map(|request| &request.domu));
         left.retain(|domu| plan.host_of(domu).is_none() && !self.may_get_config(domu));
-        let is_blocked = |domu: &&DomuName| self.domu(domu).responder_in_the_way().is_some();
-        left.extend(orphans.down_domus().filter(is_blocked));
         unique(left.into_iter().cloned())
     }
 
@@ -159,7 +176,7 @@ impl<'a> Domu<'a> {
 
     /// A host that responds without answering, and that DRBD does not reach, may be running the
     /// domU. No failover starts it then.
-    pub(crate) fn responder_in_the_way(&self) -> Option<Message> {
+    fn responder_in_the_way(&self) -> Option<Message> {
         let mut lost = Vec::from_iter(self.disks().flat_map(|disk| &disk.links));
         lost.retain(|link| !link.is_connected());
         let (host, no_answer) = self.fleet?.up_without_answer().find(|(host, no_answer)| {
