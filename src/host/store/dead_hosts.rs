@@ -25,14 +25,18 @@ pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     RECORD.known_entries(system)
 }
 
-/// Saves a declaration. If there is one about that host already, its time, author and reason stay
-/// on record, and the result covers the disks and domUs of both.
+/// Saves a declaration. If there is one about that host already, its time and reason stay on
+/// record, and the result covers the disks and domUs of both.
 pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Result<(), Message> {
     let add = |declarations: &mut Vec<DeadHost>| match declarations
         .iter_mut()
         .find(|known| known.host.same_host(&new.host))
     {
         Some(known) => {
+            // The workers of a failover come first, and may not know who has typed it.
+            if known.reason == new.reason {
+                known.declared_by = new.declared_by;
+            }
             known.overruled_record = known.overruled_record.max(new.overruled_record);
             known.disks.extend(new.disks);
             known.domus = unique([&known.domus[..], &new.domus].concat());
