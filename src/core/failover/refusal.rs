@@ -138,8 +138,7 @@ impl FailoverRefusal {
             // The only other refusal of that check is `HostAnswers`.
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
-        let failure = Failure::new(Exit::Refused, text);
-        advice.into_iter().fold(failure, Failure::with_advice)
+        Failure::of_note(Exit::Refused, Note::new(text, advice))
     }
 
     /// The reason and the advice. `named_dead` has the hosts of `--dead`.
