@@ -7,7 +7,6 @@ use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
-use crate::host::act::services::exists;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::system::System;
 use std::path::Path;
@@ -109,4 +108,8 @@ fn sysfs_folder(watchdog: &str) -> String {
         name => name,
     };
     format!("/sys/class/watchdog/{name}")
+}
+
+fn exists(system: &dyn System, path: &str) -> bool {
+    system.access(Path::new(path)).is_ok()
 }

@@ -22,7 +22,6 @@ use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::words::names::DomuName;
 use crate::core::words::xen::Toolstack;
-use crate::host::act::services::folder_of;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -234,6 +233,10 @@ fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>)
         has_foreign_disk: false,
     };
     (observed, Vec::new())
+}
+
+fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.
