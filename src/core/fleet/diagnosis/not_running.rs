@@ -43,7 +43,10 @@ impl<'a> Domu<'a> {
             // showing a peer as Primary. On shared resources the roles can confirm nothing.
             let may_be_in_use = self.is_only_on_shared_resources()
                 || on.exclusive_disk_links().any(DrbdLink::is_primary);
-            return may_be_in_use.then_some(Problem::StartedElsewhere);
+            // A domain that has crashed or ended has its own problem, and cannot be brought home.
+            let is_halted =
+                matches!(self.location, Location::On(_, it) if it.state.shutdown.is_some());
+            return (may_be_in_use && !is_halted).then_some(Problem::StartedElsewhere);
         }
         if on.missing_disk.is_some() && (is_home || self.reports_in_place_of_home(on)) {
             return disk_missing(on);
