@@ -65,7 +65,7 @@ impl Domu<'_> {
             return vec![on.how_to_end_migration(name)];
         }
         let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
-            return self.plain_recover();
+            return self.plain_recover(problem);
         };
         // A new machine cannot be asked until a person has accepted its host key.
         let no_answer = self.fleet.and_then(|fleet| fleet.no_answer(host));
@@ -79,7 +79,7 @@ impl Domu<'_> {
             AnswerStatus::NotAsked if partner.is_some() && is_lost => {
                 vec![later, on.how_to_fail_over(name, host)]
             }
-            AnswerStatus::Answered | AnswerStatus::NotAsked => self.plain_recover(),
+            AnswerStatus::Answered | AnswerStatus::NotAsked => self.plain_recover(problem),
             AnswerStatus::Unanswered if partner.is_some() => {
                 vec![later, on.how_to_fail_over(name, host)]
             }
@@ -88,8 +88,9 @@ impl Domu<'_> {
     }
 
     /// Whether `recover` can connect a StandAlone disk shows only on both of its sides.
-    fn plain_recover(&self) -> Vec<Advice> {
-        if self.is_standalone_towards_unseen_host() {
+    fn plain_recover(&self, problem: &Problem) -> Vec<Advice> {
+        let is_standalone = matches!(problem, Problem::StandAlone | Problem::MayRunTwice(_));
+        if is_standalone && self.is_standalone_towards_unseen_host() {
             return Advice::for_standalone_disk(&self.name);
         }
         vec![Advice::recover(&self.name)]

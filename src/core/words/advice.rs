@@ -398,9 +398,13 @@ pub(crate) fn advice_to_pause_all<'a>(
     domu: &DomuName,
     ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
 ) -> Vec<Advice> {
-    let pause =
-        |(host, tool): (&HostName, Toolstack)| Advice::Fix(format!("{tool} pause {domu}")).on(host);
-    let mut advice: Vec<Advice> = ends.map(pause).collect();
-    advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
+    let ends = Vec::from_iter(ends);
+    let mut advice = Vec::new();
+    for (host, tool) in &ends {
+        advice.push(Advice::Fix(format!("{tool} pause {domu}")).on(host));
+    }
+    // A third host would only look at its own replica.
+    let recover = Advice::Then(OwnCommand::Recover(domu).to_string());
+    advice.extend(ends.first().map(|(host, _)| recover.on(host)));
     advice
 }

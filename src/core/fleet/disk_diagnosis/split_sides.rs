@@ -19,8 +19,7 @@ impl<'a> Domu<'a> {
     pub(in crate::core::fleet) fn is_standalone_towards_unseen_host(&self) -> bool {
         self.disks().any(|disk| {
             let mut links = disk.links.iter();
-            !disk.is_disconnected_for_migration
-                && links.any(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))
+            links.any(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))
         })
     }
 

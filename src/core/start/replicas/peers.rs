@@ -169,7 +169,7 @@ fn objection_to_standalone(
     let advice = if configured.options.two_primaries && may_adjust {
         vec![Advice::Fix(format!("drbdadm adjust {name}"))]
     } else if absent::answer_of(facts, link).is_some() {
-        vec![Advice::recover(domu)]
+        Advice::for_standalone_disk(domu)
     } else {
         advice_to_recover_without(facts, configured, &link.display_name())
     };
@@ -207,7 +207,9 @@ fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Not
     }
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {
-        Some(resource) if resource.replica.is_standalone() => Advice::recover(&there.domu),
+        Some(resource) if resource.replica.is_standalone() => {
+            return Note::new(what, Advice::for_standalone_disk(&there.domu));
+        }
         Some(resource) if resource.replica.is_up() => {
             Advice::Do(msg!("Restore the network link between the hosts."))
         }

@@ -114,7 +114,7 @@ impl Checks<'_> {
         let mut ends = [Some(on_source), on_target].into_iter().flatten();
         // A StandAlone end does not try to connect, so restoring the network would not help.
         if ends.any(|end| end.replica.is_standalone()) {
-            return Some(Advice::recover(&self.here.domu));
+            return Some(Advice::reconnect(&self.here.domu));
         }
         let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
             && self.there.is_some_and(|there| there.read_errors.is_empty());
