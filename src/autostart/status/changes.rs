@@ -13,10 +13,9 @@
 use super::input::StatusInput;
 use crate::core::autostart::boot_state::{DecisionEntry, StartOutcome};
 use crate::core::fleet::DomuState;
-use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{DiskSnapshot, is_shared_only};
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::diagnostic::Diagnostic;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
@@ -197,8 +196,8 @@ impl CurrentStatus {
         match &change.decision {
             // It is down and could be started, so say how.
             Decision::MayStart(_) => {
-                let down = DownDomu::on_this_host(&change.domu, WhyDown::MaybeOnPurpose);
-                status.diagnostic.note = Note::new(Message::default(), [how_to_start(down)]);
+                let start = Advice::start_if_wanted(&change.domu);
+                status.diagnostic.note = Note::new(Message::default(), [start]);
                 status.state = change.state.cell();
             }
             // This table is about this host, so "unknown" and "running" are replaced by words that

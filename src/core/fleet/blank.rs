@@ -116,7 +116,7 @@ impl Domu<'_> {
         if let Some(on) = keeper.and_then(|host| self.on(host))
             && on.can_start()
         {
-            let start = OwnCommand::Start(name).as_fix_if(msg!("{} should run", name));
+            let start = Advice::start_if_wanted(name);
             return Some(start.on(on.host));
         }
         let on = self.hosts.iter().find(|on| on.can_start())?;

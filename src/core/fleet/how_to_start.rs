@@ -1,8 +1,7 @@
 //! Chooses the advice on how to start a domU that is down: which command, on which host, and under
 //! which condition.
 //!
-//! [`how_to_start`] makes the choice. The methods of the same name gather the facts for it from
-//! what a host has shown. Whether the start would work is for the gate of that host to say.
+//! Whether the start would work is for the gate of that host to say.
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
@@ -12,70 +11,6 @@ use crate::core::words::advice::{Advice, Note, indented_lines};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
-
-/// A domU that is down, on the host that would start it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct DownDomu<'a> {
-    pub name: &'a DomuName,
-    pub why: WhyDown<'a>,
-    pub is_in_maintenance: bool,
-    /// The host's release has `xen-migrate start`.
-    pub has_start_verb: bool,
-}
-
-/// What is known of why a domU is down.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum WhyDown<'a> {
-    /// Nothing shows that it is meant to be down.
-    Unexpected,
-    /// Somebody may have stopped it on purpose.
-    MaybeOnPurpose,
-    /// The domU has ended on the host that it was visiting, and that host cannot confirm it.
-    UnconfirmedEndOn(&'a HostName),
-}
-
-/// How a domU gets started.
-pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
-    let should_run = msg!("{} should run", domu.name);
-    if let WhyDown::UnconfirmedEndOn(host) = domu.why {
-        // The operator has to vouch that it no longer runs there, which `failover` lets them do.
-        let reason = format!("'stopped on {host}'");
-        let failover = OwnCommand::Failover {
-            domu: domu.name,
-            // No host is to be declared dead, so the command has no `--dead`.
-            dead: &[],
-            reason: Some(&reason),
-        };
-        return failover.as_fix_if(should_run);
-    }
-    let start = if domu.has_start_verb {
-        OwnCommand::Start(domu.name)
-    } else {
-        OwnCommand::StartAsAtBoot(domu.name)
-    };
-    let advice = if matches!(domu.why, WhyDown::Unexpected) {
-        start.as_fix()
-    } else {
-        start.as_fix_if(should_run)
-    };
-    // The host would refuse the start.
-    if domu.is_in_maintenance {
-        return advice.after_maintenance();
-    }
-    advice
-}
-
-impl<'a> DownDomu<'a> {
-    /// A domU on this host, for advice that takes no account of a maintenance.
-    pub(crate) fn on_this_host(name: &'a DomuName, why: WhyDown<'a>) -> DownDomu<'a> {
-        DownDomu {
-            name,
-            why,
-            is_in_maintenance: false,
-            has_start_verb: true,
-        }
-    }
-}
 
 impl DomuOnHost<'_> {
     /// How the domU gets started on this host, if it is down.
@@ -102,20 +37,23 @@ impl DomuOnHost<'_> {
             let why = msg!("It cannot start on {}: {}", self.host, refusal.what);
             return Advice::Do(msg!("{}{}", why, indented_lines(&advice)));
         }
-        let why = match self.sent_to() {
-            Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
-            // It has ended on the other host, and this one cannot tell why.
-            Some(_) => WhyDown::MaybeOnPurpose,
-            // Only maybe, because this host may not have heard of a later `start`.
-            None if self.is_kept_off() => WhyDown::MaybeOnPurpose,
-            None => WhyDown::Unexpected,
+        if let Some(host) = self.sent_to().filter(|it| !self.drbd_shows_unused_on(it)) {
+            return Advice::failover_after_end_on(host, name);
+        }
+
+        let mut start = if self.release.supports(Ability::Lifecycle) {
+            OwnCommand::Start(name).as_fix()
+        } else {
+            OwnCommand::StartAsAtBoot(name).as_fix()
         };
-        how_to_start(DownDomu {
-            name,
-            why,
-            is_in_maintenance: self.is_in_maintenance,
-            has_start_verb: self.release.supports(Ability::Lifecycle),
-        })
+        // Somebody may have stopped it on purpose, also on the host that it was visiting.
+        if self.sent_to().is_some() || self.is_kept_off() {
+            start = start.when(msg!("{} should run", name));
+        }
+        if self.is_in_maintenance {
+            start = start.after_maintenance();
+        }
+        start
     }
 
     /// Why the domU would not start on this host, as that has foreseen it.

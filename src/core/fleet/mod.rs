@@ -24,7 +24,7 @@
 //! | which peers and disks this host misses | [`Fleet::gaps_here`] | `gaps.rs` |
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
-//! | how to start it if it is down | [`how_to_start`] | `how_to_start.rs` |
+//! | how to start it if it is down | [`DomuOnHost::how_to_start`] | `how_to_start.rs` |
 //! | which problems have one cause | [`Cause`] | `causes.rs` |
 //! | whether it is down | [`Verdict`] | `verdict.rs` |
 //! | which disks a missing host was using | [`Fleet::unclaimed_disk_problems`] | `last_use.rs` |
@@ -57,7 +57,7 @@ mod failover_risk;
 mod gaps;
 mod hosts;
 mod how_to_recover;
-pub(crate) mod how_to_start;
+mod how_to_start;
 mod last_use;
 mod listing;
 mod location;

@@ -232,7 +232,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
             vec![Advice::Do(replace)]
         }
         DiskDoubt::Unverified(_, writer) => {
-            let start = OwnCommand::Start(facts.domu).as_fix_if(msg!("{} should run", facts.domu));
+            let start = Advice::start_if_wanted(facts.domu);
             let here = failover.as_fix_if(msg!("the disk here is sound"));
             vec![start.on(writer), here]
         }

@@ -7,7 +7,6 @@
 //! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
-use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::placement::DesiredState;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
@@ -179,6 +178,5 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
 
 /// A note that says why the domU is not started, and how the operator can start it.
 fn note_with_start_advice(what: Message, domu: &DomuName) -> Note {
-    let start = how_to_start(DownDomu::on_this_host(domu, WhyDown::MaybeOnPurpose));
-    Note::new(what, [start])
+    Note::new(what, [Advice::start_if_wanted(domu)])
 }

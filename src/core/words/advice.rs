@@ -81,6 +81,22 @@ impl Advice {
         failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
     }
 
+    /// For a domU that somebody may have stopped on purpose.
+    pub(crate) fn start_if_wanted(domu: &DomuName) -> Advice {
+        OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu))
+    }
+
+    /// For a domU that has ended on a host which cannot confirm it. The operator has to vouch for
+    /// that, which `failover` lets them do without declaring a host dead.
+    pub(crate) fn failover_after_end_on(host: &HostName, domu: &DomuName) -> Advice {
+        let failover = OwnCommand::Failover {
+            domu,
+            dead: &[],
+            reason: Some(&format!("'stopped on {host}'")),
+        };
+        failover.as_fix_if(msg!("{} should run", domu))
+    }
+
     pub(crate) fn start_pacemaker() -> Advice {
         let command = "systemctl start pacemaker".to_string();
         Advice::If(msg!("it was not stopped on purpose"), command)

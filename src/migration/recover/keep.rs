@@ -178,8 +178,7 @@ impl SplitRepair<'_> {
             ));
             // `rebalance` starts nothing.
             if domu.current_host().is_none() {
-                let start =
-                    OwnCommand::Start(&domu.name).as_fix_if(msg!("{} should run", domu.name));
+                let start = Advice::start_if_wanted(&domu.name);
                 let start = context.advice(&start.on(self.keeper), &self.fleet.here.host);
                 context.out(msg!("  {}", start));
             }

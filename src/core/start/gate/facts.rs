@@ -3,7 +3,6 @@
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::fleet::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::placement::Placement;
@@ -156,15 +155,14 @@ impl<'a> StartFacts<'a> {
     /// The evidence for a domU that has ended on the host to which its `entry` has sent it.
     pub(in crate::core::start) fn stopped_away_note(&self, entry: &StateEntry) -> Note {
         let host = &entry.host;
-        let why = match self.cause {
+        let advice = match entry.state {
             // `xen-migrate start` ends such a visit before it asks the gate. If the gate still
             // finds the visit, the end of the domU could not be confirmed.
-            StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
+            MigrationState::Away if self.cause == StartCause::Operator => {
+                Advice::failover_after_end_on(host, self.domu)
+            }
             // Somebody may have shut it down there.
-            _ => WhyDown::MaybeOnPurpose,
-        };
-        let advice = match entry.state {
-            MigrationState::Away => how_to_start(DownDomu::on_this_host(self.domu, why)),
+            MigrationState::Away => Advice::start_if_wanted(self.domu),
             // This host has passed the domU on, and is not its home.
             _ => Advice::recover(self.domu),
         };

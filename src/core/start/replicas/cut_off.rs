@@ -10,8 +10,7 @@ use crate::core::start::StartFacts;
 use crate::core::start::absent::{answer_of, is_waiting_for_peer};
 use crate::core::start::claim::Proof;
 use crate::core::storage::own_resources_of;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::names::ResourceName;
 use crate::msg;
 
@@ -34,7 +33,7 @@ pub(super) fn proof(
     let answers = Vec::from_iter(absent.iter().filter_map(|link| answer_of(facts, link)));
     if let Some(there) = answers.iter().find(|it| is_better_host(facts, it, name)) {
         let what = msg!("{} has the current data of DRBD {}", there.host, name);
-        let start = OwnCommand::Start(facts.domu).as_fix_if(msg!("{} should run", facts.domu));
+        let start = Advice::start_if_wanted(facts.domu);
         return Err(Note::new(what, [start.on(&there.host)]));
     }
     if absent.is_empty() || !outdating::may_go_on_alone(replica, configured) {

@@ -28,7 +28,7 @@ pub(super) fn add_to(
         let start = if has_failed {
             OwnCommand::failover(domu).as_fix_if(msg!("the failed disk has no newer data"))
         } else {
-            OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu))
+            Advice::start_if_wanted(domu)
         };
         if let Some(host) = host_with_whole_disks(facts) {
             advice.insert(0, start.on(&host));

@@ -26,7 +26,6 @@ use crate::core::storage;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::xen::Toolstack;
 use crate::msg;
@@ -272,7 +271,7 @@ impl Checks<'_> {
         // A domU that does not run has an objection of its own.
         if source.running_domain().is_some() && (source.is_kept_off() || target.is_kept_off()) {
             let what = msg!("{} is marked as stopped", domu);
-            let start = OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu));
+            let start = Advice::start_if_wanted(domu);
             self.add_objection(Check::Domu, what, start.on(&source.host));
         }
     }
