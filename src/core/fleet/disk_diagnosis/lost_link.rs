@@ -173,8 +173,9 @@ impl<'a> Domu<'a> {
                 _ => LinkFix::RepairLink,
             };
         }
-        // Nothing is known of the other host, so it may have died with the domU.
-        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) {
+        // Nothing is known of the other host, so it may have died with the domU. A failover needs
+        // a config and usable disks here.
+        if self.is_missing_from_its_home(on) && self.may_have_run_on(link) && on.can_start() {
             LinkFix::Failover
         } else {
             LinkFix::Nothing
