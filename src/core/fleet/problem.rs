@@ -290,10 +290,14 @@ pub enum PrimaryFix {
 /// What a lost connection means on one of its hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkEffect {
-    /// The domU runs here. It has had one copy since that time, if that is known.
-    NotReplicated(Connection, Option<Moment>),
-    /// Besides that effect, the other host answers that its replica is Outdated.
-    WithOutdatedPeer(Box<LinkEffect>),
+    /// The domU runs here, and has one copy.
+    NotReplicated {
+        state: Connection,
+        /// `None` if that is not known.
+        since: Option<Moment>,
+        /// The other host answers that its replica is Outdated.
+        is_peer_outdated: bool,
+    },
     /// The domU runs here, and a third host gets its writes. The string is its name for messages.
     StillReplicatedTo(String),
     /// The domU is not running here, although this is its home and no migration took it away.
@@ -680,19 +684,24 @@ impl Interruption {
 impl LinkEffect {
     fn describe(&self, peer: &str) -> Message {
         match self {
-            LinkEffect::NotReplicated(state, Some(since)) => {
-                msg!(
-                    "not replicated since {}, DRBD is {} to {}",
-                    since,
-                    state,
-                    peer
-                )
-            }
-            LinkEffect::NotReplicated(state, None) => {
-                msg!("not replicated, DRBD is {} to {}", state, peer)
-            }
-            LinkEffect::WithOutdatedPeer(effect) => {
-                msg!("{}, whose replica is Outdated", effect.describe(peer))
+            LinkEffect::NotReplicated {
+                state,
+                since,
+                is_peer_outdated,
+            } => {
+                let what = match since {
+                    Some(since) => msg!(
+                        "not replicated since {}, DRBD is {} to {}",
+                        since,
+                        state,
+                        peer
+                    ),
+                    None => msg!("not replicated, DRBD is {} to {}", state, peer),
+                };
+                if *is_peer_outdated {
+                    return msg!("{}, whose replica is Outdated", what);
+                }
+                what
             }
             LinkEffect::StillReplicatedTo(other) => {
                 msg!(

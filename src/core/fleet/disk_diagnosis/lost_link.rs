@@ -134,14 +134,13 @@ impl<'a> Domu<'a> {
         }
         // The guest writes here. What matters is whether a second disk still gets the writes.
         if on.running_domain().is_some() {
-            let not_replicated =
-                LinkEffect::NotReplicated(connection.clone(), disk.last_replicated);
             return match disk.second_up_to_date_link() {
                 Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
-                None if self.is_outdated_on(link.host(), disk.name()) => {
-                    LinkEffect::WithOutdatedPeer(Box::new(not_replicated))
-                }
-                None => not_replicated,
+                None => LinkEffect::NotReplicated {
+                    state: connection.clone(),
+                    since: disk.last_replicated,
+                    is_peer_outdated: self.is_outdated_on(link.host(), disk.name()),
+                },
             };
         }
         let is_away_by_state_file = on.sent_to().is_some();
