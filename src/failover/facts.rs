@@ -171,16 +171,11 @@ fn add_blank_hosts_left_behind(system: &dyn System, gate: &StartCheck<'_>, fleet
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         for here in &mut fleet.here.snapshots {
             let lost = &there.lost_replicas;
-            for name in &lost.names {
-                let entry = (name.clone(), there.host.clone());
-                here.ahead_of_absent_hosts.retain(|it| *it != entry);
-                if here.any_replica(name).is_some()
-                    && let Some(uuids) = drbd.bitmap_uuids(system, name, &there.host)
-                    && lost.has_nothing_after(&uuids)
-                {
-                    here.ahead_of_absent_hosts.push(entry);
-                }
-            }
+            let resources = Vec::from_iter(here.all_replicas().map(|it| &it.replica.resource));
+            let blank = drbd.blank_peers(system, &there.host, lost, &resources);
+            let ahead = &mut here.ahead_of_absent_hosts;
+            ahead.retain(|(name, host)| *host != there.host || !lost.contains(name));
+            ahead.extend(blank.into_iter().map(|it| (it.resource, it.host)));
         }
     }
 }

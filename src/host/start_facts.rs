@@ -130,7 +130,10 @@ impl<'a> WantedStart<'a> {
         let declarations = self.dead_host_declarations(system, host_state, answers);
         let resources = all_resources_of(&self.planned.disks);
         let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
-        dead_peers.extend(drbd.blank_peers(system, &answers.snapshots, &resources));
+        for there in &answers.snapshots {
+            let lost = &there.lost_replicas;
+            dead_peers.extend(drbd.blank_peers(system, &there.host, lost, &resources));
+        }
 
         // The gate refuses a domU that has a domain here. The next two searches are skipped then.
         let domains = domains_of_domu(host_state, domu);

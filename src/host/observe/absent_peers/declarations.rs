@@ -9,11 +9,10 @@
 
 use crate::core::drbd::Role;
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::ResourceName;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::declared::LOST_REPLICAS;
@@ -140,23 +139,22 @@ impl DrbdState {
     pub(crate) fn blank_peers(
         &self,
         system: &dyn System,
-        answers: &[DomuSnapshot],
+        host: &HostName,
+        lost: &LostReplicas,
         resources: &[&ResourceName],
     ) -> Vec<DiskDeclaration> {
         let mut peers = Vec::new();
-        for there in answers {
-            for name in &there.lost_replicas.names {
-                if resources.contains(&name)
-                    && let Some(uuids) = self.bitmap_uuids(system, name, &there.host)
-                    && there.lost_replicas.has_nothing_after(&uuids)
-                {
-                    peers.push(DiskDeclaration {
-                        resource: name.clone(),
-                        host: there.host.clone(),
-                        uuids_at_declaration: uuids.clone(),
-                        uuids_now: Some(uuids),
-                    });
-                }
+        for name in &lost.names {
+            if resources.contains(&name)
+                && let Some(uuids) = self.bitmap_uuids(system, name, host)
+                && lost.has_nothing_after(&uuids)
+            {
+                peers.push(DiskDeclaration {
+                    resource: name.clone(),
+                    host: host.clone(),
+                    uuids_at_declaration: uuids.clone(),
+                    uuids_now: Some(uuids),
+                });
             }
         }
         peers
