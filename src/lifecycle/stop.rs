@@ -127,7 +127,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
 }
 
 /// Why `start` would be refused or fail on this host, now that the domU is down.
-pub(super) fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note> {
+fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note> {
     let system = context.system;
     let config = domu.here().snapshot?.config.found()?;
     if let Some(why) = &config.read_error {

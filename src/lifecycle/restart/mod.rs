@@ -19,7 +19,7 @@ use crate::core::right_host::GuestVerb;
 use crate::core::start::StartCause;
 use crate::core::start::restart::{cause, config_obstacle, differing_config};
 use crate::core::stored::history::Operation;
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::{Message, ToMessage};
@@ -110,17 +110,10 @@ fn restart_here(
     let (domu, us) = (fleet.domu(name), &fleet.here.host);
     stop::check_may_stop(&domu)?;
     if domu.here().running_domain().is_none() {
-        let mut note = Note::from(msg!("{} is not running on {}", name, us));
-        // The gate would object to this command's own lock.
-        drop(locked);
-        if let Some(why) = stop::obstacle_to_next_start(context, &domu) {
-            note.advice.push(Advice::Do(why.what));
-            note.advice.extend(why.advice);
-        } else {
-            let start = domu.here().how_to_start(name).as_seen_from(us);
-            note.advice.push(start.when(msg!("it should run")));
-        }
-        return Err(refused(name, note));
+        let what = msg!("{} is not running on {}", name, us);
+        let start = domu.here().how_to_start(name).as_seen_from(us);
+        let advice = start.when(msg!("it should run"));
+        return Err(refused(name, Note::new(what, [advice])));
     }
     if let Some(why) = locked.host_state.drbd.read_errors.first() {
         return Err(refused(name, Message::plain(why.clone()).into()));
