@@ -8,7 +8,7 @@ use super::ExclusiveReplicas;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::replicas::advice_to_recover_without;
+use crate::core::start::replicas::{advice_to_fail_over, advice_to_recover_without};
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
@@ -107,13 +107,9 @@ fn interrupted_migration_note(
     };
     let is_lost = |link: &DrbdLink<'_>| link.leads_to(&entry.host) && !link.is_connected();
     if let Some((name, _)) = exclusive.first()
-        && let Some(configured) = facts.resource_config(name)
         && facts.links(name).iter().any(is_lost)
     {
-        return Note::new(
-            what,
-            advice_to_recover_without(facts, configured, entry.host.as_str()),
-        );
+        return Note::new(what, advice_to_recover_without(facts, entry.host.as_str()));
     }
     Note::new(what, [Advice::recover(&entry.domu)])
 }
@@ -162,15 +158,9 @@ fn where_it_may_run(
             .any(|link| !link.is_connected() && link.may_lead_to(host));
     if is_cut_off {
         // That host may be dead, so the domU's home offers a failover.
-        return match entry.state {
-            MigrationState::Away if facts.lacks_usable_disk() => {
-                Note::new(msg!("on {}", host), [Advice::bring_back(host)])
-            }
-            MigrationState::Away => {
-                Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
-            }
-            _ => msg!("on {}", host).into(),
-        };
+        let is_home = entry.state == MigrationState::Away;
+        let advice = is_home.then(|| advice_to_fail_over(facts, host.as_str()));
+        return Note::new(msg!("on {}", host), advice);
     }
     // That host is connected and not Primary, so the domU does not run there. But a third host
     // that cannot be seen may have it.

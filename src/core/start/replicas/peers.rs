@@ -11,10 +11,9 @@ use crate::core::replication::connect;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
-use crate::core::storage::own_resources_of;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{ResourceName, join, unique};
+use crate::core::words::names::{ResourceName, join};
 use crate::msg;
 
 /// The proof that DRBD's view of the peers gives, or why it gives none.
@@ -121,29 +120,17 @@ pub(in crate::core::start) fn objection_to_peer(
             // If the peer was declared dead and that no longer counts, the objection says why.
             let what = absent::why_declaration_has_lapsed(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
-            Note::new(what, [advice_to_fail_over(facts, configured, &host)])
+            Note::new(what, [advice_to_fail_over(facts, &host)])
         }
     }
 }
 
-/// The failover without `host`, and without any other that is missing.
-fn advice_to_fail_over(facts: &StartFacts<'_>, configured: &ResourceConfig, host: &str) -> Advice {
+/// The failover without `host`, unless that would find no disk to start from.
+pub(in crate::core::start) fn advice_to_fail_over(facts: &StartFacts<'_>, host: &str) -> Advice {
     if facts.lacks_usable_disk() {
         return Advice::bring_back(host);
     }
-    let mut dead = Vec::new();
-    // Between two moves, its other disks have other peers.
-    for name in [&configured.resource]
-        .into_iter()
-        .chain(own_resources_of(facts.disks))
-    {
-        for link in facts.links(name) {
-            if !link.is_connected() && absent::answer_of(facts, &link).is_none() {
-                dead.extend(link.host().cloned());
-            }
-        }
-    }
-    Advice::failover_without(host, &unique(dead), facts.domu)
+    Advice::failover_if_dead(host, facts.domu)
 }
 
 /// The objection to a peer to which DRBD does not try to connect.
@@ -157,7 +144,7 @@ fn objection_to_standalone(
         let mut note = job.note();
         if absent::answer_of(facts, link).is_none() {
             note.advice
-                .push(advice_to_fail_over(facts, configured, &link.display_name()));
+                .push(advice_to_fail_over(facts, &link.display_name()));
         }
         return note;
     }
@@ -171,7 +158,7 @@ fn objection_to_standalone(
     } else if absent::answer_of(facts, link).is_some() {
         Advice::for_standalone_disk(domu)
     } else {
-        advice_to_recover_without(facts, configured, &link.display_name())
+        advice_to_recover_without(facts, &link.display_name())
     };
     let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
     Note::new(what, advice)
@@ -180,12 +167,11 @@ fn objection_to_standalone(
 /// For a domU that needs `recover` with a host that DRBD has lost, and that may be dead.
 pub(in crate::core::start) fn advice_to_recover_without(
     facts: &StartFacts<'_>,
-    configured: &ResourceConfig,
     host: &str,
 ) -> Vec<Advice> {
     vec![
         Advice::recover(facts.domu).when(msg!("{} is reachable", host)),
-        advice_to_fail_over(facts, configured, host),
+        advice_to_fail_over(facts, host),
     ]
 }
 
