@@ -44,6 +44,8 @@ pub enum ProblemKind {
     OldCopyElsewhere,
     /// Its disk of `resource` has failed, and may be replaced.
     FailedDisk,
+    /// Its replica of `resource` is StandAlone or Primary, and belongs to no domU that it lists.
+    StrayReplica,
     /// `setup --renamed-from` is missing, so other advice may be refused.
     Rename,
     /// Also a kind of a later release.
@@ -135,6 +137,8 @@ impl HostProblem {
     pub(crate) fn all_advice(&self, host: &HostName) -> Vec<Advice> {
         match (&self.resource, self.kind()) {
             (Some(name), ProblemKind::FailedDisk) => Advice::for_failed_disk(name, host),
+            // The `recover` in `fix` only explains the problem.
+            (_, ProblemKind::StrayReplica) => vec![OwnCommand::Status.as_see()],
             _ => Vec::from_iter(self.advice()),
         }
     }

@@ -273,19 +273,23 @@ impl Advice {
         }
     }
 
+    /// Like `when`, but an `If` gets this condition too, before its own.
+    pub(crate) fn also_if(self, condition: Message) -> Advice {
+        match self {
+            Advice::If(own, command) => Advice::If(msg!("{}, and {}", condition, own), command),
+            other => other.when(condition),
+        }
+    }
+
     /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
     /// result ends the maintenance first.
     pub(crate) fn after_maintenance(self) -> Advice {
-        let is_over = msg!("the maintenance is over");
-        let end = vec![OwnCommand::EndMaintenance.to_string()];
-        match self {
-            Advice::Fix(_) => self.when(is_over).preceded_by(end),
-            Advice::If(own, command) => {
-                Advice::If(msg!("{}, and {}", is_over, own), command).preceded_by(end)
-            }
-            Advice::On(host, advice) => advice.after_maintenance().on(&host),
-            other => other,
+        if let Advice::On(host, advice) = self {
+            return advice.after_maintenance().on(&host);
         }
+        let end = vec![OwnCommand::EndMaintenance.to_string()];
+        self.also_if(msg!("the maintenance is over"))
+            .preceded_by(end)
     }
 
     /// Returns this advice as a user on `host` should read it: a command for that very host loses

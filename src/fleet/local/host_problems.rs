@@ -2,7 +2,7 @@
 
 use super::LocalStatus;
 use crate::core::config::migrate_tab;
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
@@ -24,9 +24,10 @@ impl LocalStatus {
             problems.push(HostProblem::new(what, None));
         }
         for stray in self.stray_replica_problems(system) {
+            let recover = OwnCommand::RecoverAll.as_fix();
             problems.push(HostProblem {
                 resource: Some(stray.resource),
-                ..HostProblem::new(stray.what, Some(OwnCommand::RecoverAll.as_fix()))
+                ..HostProblem::of_kind(ProblemKind::StrayReplica, stray.what, Some(recover))
             });
         }
         let only_domus = None;

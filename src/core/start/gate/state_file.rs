@@ -8,7 +8,7 @@ use super::ExclusiveReplicas;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::replicas::{advice_to_fail_over, advice_to_recover_without};
+use crate::core::start::replicas::advice_to_fail_over;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
@@ -109,7 +109,11 @@ fn interrupted_migration_note(
     if let Some((name, _)) = exclusive.first()
         && facts.links(name).iter().any(is_lost)
     {
-        return Note::new(what, advice_to_recover_without(facts, entry.host.as_str()));
+        let recover = Advice::recover(facts.domu).when(msg!("{} is reachable", entry.host));
+        return Note::new(
+            what,
+            [recover, advice_to_fail_over(facts, entry.host.as_str())],
+        );
     }
     Note::new(what, [Advice::recover(&entry.domu)])
 }

@@ -15,7 +15,7 @@ mod next_step;
 mod peers;
 
 pub(super) use data::{check_usable, objection_to_data};
-pub(super) use peers::{advice_to_fail_over, advice_to_recover_without, objection_to_peer};
+pub(super) use peers::{advice_to_fail_over, objection_to_peer};
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};

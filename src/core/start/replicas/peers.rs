@@ -158,21 +158,15 @@ fn objection_to_standalone(
     } else if absent::answer_of(facts, link).is_some() {
         Advice::for_standalone_disk(domu)
     } else {
-        advice_to_recover_without(facts, &link.display_name())
+        let host = link.display_name();
+        let is_reachable = msg!("{} is reachable", host);
+        vec![
+            Advice::reconnect(domu).also_if(is_reachable),
+            advice_to_fail_over(facts, &host),
+        ]
     };
     let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
     Note::new(what, advice)
-}
-
-/// For a domU that needs `recover` with a host that DRBD has lost, and that may be dead.
-pub(in crate::core::start) fn advice_to_recover_without(
-    facts: &StartFacts<'_>,
-    host: &str,
-) -> Vec<Advice> {
-    vec![
-        Advice::recover(facts.domu).when(msg!("{} is reachable", host)),
-        advice_to_fail_over(facts, host),
-    ]
 }
 
 /// The objection when a disconnected peer answers over ssh. It does not advise a failover at once,
