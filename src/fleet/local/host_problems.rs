@@ -4,6 +4,7 @@ use super::LocalStatus;
 use crate::core::config::migrate_tab;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::boot_domus;
@@ -11,7 +12,7 @@ use crate::fleet::table_faults::table_faults;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
 use crate::host::old_copies;
-use crate::host::store::{domu_lists, growing_disks, settings, write_probe};
+use crate::host::store::{domu_lists, domu_notes, growing_disks, settings, write_probe};
 use crate::msg;
 use crate::system::System;
 
@@ -106,7 +107,7 @@ impl LocalStatus {
     /// * a state file in which a failover could not be recorded,
     /// * unfinished work of `disk`, old copies, and domUs with their disks on different standbys,
     /// * table entries that this host has lost,
-    /// * damaged files, and errors in the settings,
+    /// * damaged files, lost notes, and errors in the settings,
     /// * domUs in login sessions.
     pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.failed_disk_problems();
@@ -137,12 +138,32 @@ impl LocalStatus {
                 problems.push(damaged.problem);
             }
         }
+        problems.extend(self.lost_note_problems(system));
         for error in settings::errors(system) {
             problems.push(HostProblem::new(error, None));
         }
         let is_listed = |domu: &DomuName| self.listed.contains(domu);
         for domu in login_sessions::domus_in_login_session(system, &self.host_state, is_listed) {
             problems.push(HostProblem::of_login_session(&domu));
+        }
+        problems
+    }
+
+    /// A running domU that has lost a note would otherwise show that only by staying down after the
+    /// next boot. For a stopped one, the gate tells it.
+    fn lost_note_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for domu in &self.listed {
+            if self.host_state.has_domain(domu)
+                && let Some(sign) = domu_notes::record(domu).lost_change(system)
+            {
+                let why = msg!("{} tells that a note could not be saved", sign);
+                let what = msg!("{}: {}", domu, msg!("would not start again: {}", why));
+                // The note guards against the old data that a replaced disk gets from its peer.
+                let condition = msg!("no disk has failed lately");
+                let advice = Advice::If(condition, format!("mv {sign} {sign}.damaged"));
+                problems.push(HostProblem::new(what, Some(advice)));
+            }
         }
         problems
     }
