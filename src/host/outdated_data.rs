@@ -11,7 +11,6 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::notes::AbandonedData;
-use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
@@ -19,7 +18,6 @@ use crate::host::observe::generations::find_abandoned_data;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::domu_notes;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
-use crate::msg;
 use crate::system::System;
 
 pub(crate) const RECORD: Record<Vec<AbandonedData>> = Record::new(
@@ -43,12 +41,7 @@ pub(crate) fn doubt(
     if !replica.may_be_newest() {
         return None;
     }
-    if let Some(sign) = RECORD.lost_change(system) {
-        let what = msg!("{} tells that a note could not be saved", sign);
-        let advice = OwnFile::OutdatedData.advice(&sign);
-        return Some(DiskDoubt::MaybeOldCopy(Note::new(what, [advice])));
-    }
-    let mut noted = match RECORD.read(system) {
+    let mut noted = match RECORD.read_whole(system) {
         Ok(noted) => noted.unwrap_or_default(),
         Err(why) => return Some(DiskDoubt::MaybeOldCopy(why)),
     };

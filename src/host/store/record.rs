@@ -41,7 +41,8 @@ pub(crate) struct Rules {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IfFull {
     KeepOld,
-    /// The old content would mislead.
+    /// The old content would mislead. If it cannot be removed either, as from a read-only folder,
+    /// the sign of a [`Record::lost_change`] makes it count as absent.
     RemoveOld,
     /// A spare file in `/run` has the new content, and is read instead. The next update that can
     /// write the record ends that. A reboot before it brings the old content back.
@@ -52,6 +53,12 @@ pub(crate) enum IfFull {
     /// reboot, or is left empty to tell of a [`Record::lost_change`]. Against damage, the record
     /// also has a duplicate.
     KeepTwice,
+}
+
+impl IfFull {
+    fn removes_old(self) -> bool {
+        matches!(self, IfFull::RemoveOld | IfFull::SpareFileOnly)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -202,10 +209,13 @@ impl<T> Record<T> {
             {
                 let _ = duplicate.remove(system);
             }
+            if self.rules.if_full.removes_old() {
+                self.forget_lost_change(system);
+            }
             return self.remove_spares(system);
         }
-        if matches!(if_full, IfFull::RemoveOld | IfFull::SpareFileOnly) {
-            let _ = delete(system, &self.path);
+        if if_full.removes_old() && delete(system, &self.path).is_err() {
+            let _ = self.note_lost_change(system);
         }
         if matches!(if_full, IfFull::KeepOld | IfFull::RemoveOld) {
             return stored;
@@ -259,8 +269,26 @@ impl<T: DeserializeOwned> Record<T> {
         }
     }
 
+    /// Like [`Record::read`], but a [`Record::lost_change`] is an error too.
+    pub(crate) fn read_whole(&self, system: &dyn System) -> Result<Option<T>, Note> {
+        let Some(sign) = self.lost_change(system) else {
+            return self.read(system);
+        };
+        let what = msg!("{} tells that a note could not be saved", sign);
+        Err(Note::new(
+            what,
+            self.audited_as().map(|file| file.advice(&sign)),
+        ))
+    }
+
     fn read_file(&self, system: &dyn System) -> Result<Option<T>, Note> {
         let path = self.path_in_use(system);
+        if self.rules.if_full.removes_old()
+            && path == self.path
+            && exists(system, &self.kept_sign_path())
+        {
+            return Ok(None);
+        }
         let unreadable = |what| Note::new(what, self.audited_as().map(|file| file.advice(&path)));
         let Some(bytes) = read(system, &path).map_err(unreadable)? else {
             return Ok(None);

@@ -505,6 +505,9 @@ impl System for SimSystem<'_> {
                 Some((folder, _)) if text.is_empty() => folder,
                 _ => &path[..],
             };
+            if f.is_read_only(&self.host, &path) {
+                return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+            }
             if f.is_disk_full(&self.host, needs_room) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
@@ -518,10 +521,15 @@ impl System for SimSystem<'_> {
         let path = path.to_string_lossy();
         let what = format!("remove {path}");
         let number = self.lab.begin(&self.host, self.pid, &what);
-        self.lab
-            .with(|f| f.host_mut(&self.host).files.remove(&path));
+        let done = self.lab.with(|f| {
+            if f.is_read_only(&self.host, &path) {
+                return Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem));
+            }
+            f.host_mut(&self.host).files.remove(&path);
+            Ok(())
+        });
         self.lab.finish(number, &self.host, self.pid, &what);
-        Ok(())
+        done
     }
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {

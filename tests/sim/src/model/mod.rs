@@ -160,6 +160,8 @@ pub enum Quirk {
     NoCard(String),
     /// On this host, no file below this folder can be written.
     DiskFull(String, String),
+    /// Likewise, and none can be removed.
+    ReadOnly(String, String),
     /// The firewall of this host blocks this port of Corosync.
     ClosedPort(String, u16),
     /// This percentage of ssh connections fails, half of them before login, half after the command
@@ -179,6 +181,10 @@ pub enum SshOutcome {
 impl Fleet {
     pub fn is_disk_full(&self, host: &str, path: &str) -> bool {
         self.quirks.iter().any(|quirk| matches!(quirk, Quirk::DiskFull(it, folder) if it == host && path.starts_with(folder)))
+    }
+
+    pub fn is_read_only(&self, host: &str, path: &str) -> bool {
+        self.quirks.iter().any(|quirk| matches!(quirk, Quirk::ReadOnly(it, folder) if it == host && path.starts_with(folder)))
     }
 
     pub fn new(seed: u64) -> Fleet {

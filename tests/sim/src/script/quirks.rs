@@ -30,6 +30,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["no-pv-drivers", guest] => Quirk::NoPvDrivers(s(guest)),
         ["zombie", guest] => Quirk::Zombie(s(guest)),
         ["slow-freeing", guest, time] => Quirk::SlowFreeing(s(guest), millis(time)?),
+        ["read-only", host, folder] => Quirk::ReadOnly(s(host), s(folder)),
         ["disk-full", host, folder] => Quirk::DiskFull(s(host), s(folder)),
         ["closed-port", host, port] => {
             Quirk::ClosedPort(s(host), port.parse().map_err(|_| "not a number")?)
