@@ -126,7 +126,8 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             // What these lack is taken as permission.
             FORMER_REPLICAS.require(system)?;
             LAST_PRIMARIES.require(system)?;
-            disk_jobs::CANCELLED.require(system)?;
+            let cancelled = disk_jobs::CANCELLED.read_whole(system);
+            cancelled.map_err(|why| record::refusal(system, why))?;
             let host = inspect::inspect(context, *with_domus, *with_records)?;
             return Ok(DiskAnswer::Host(Box::new(host)));
         }

@@ -18,7 +18,7 @@ pub(crate) const CANCELLED: Record<Vec<u32>> = Record::new(
     "/var/lib/xen-migrate/cancelled-disk-jobs.json",
     Rules {
         lock: None,
-        if_full: IfFull::SpareFile,
+        if_full: IfFull::KeepTwice,
         audit: Some(OwnFile::CancelledDiskJobs),
         damage: Damage::Forbids,
     },
@@ -68,13 +68,13 @@ pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<Unfini
     jobs
 }
 
-/// The spare file is enough, because a full disk may be the very reason to cancel.
+/// The spare files are enough, because a full disk may be the very reason to cancel.
 pub(crate) fn note_cancelled(system: &dyn System, id: u32) -> Result<(), Message> {
     let saved = CANCELLED.update(system, |all| {
         all.insert(0, id);
         all.truncate(MOST_CANCELLED);
     });
-    if CANCELLED.known_entries(system).contains(&id) {
+    if CANCELLED.known_entries(system).contains(&id) && !CANCELLED.is_only_in_memory(system) {
         return Ok(());
     }
     saved
