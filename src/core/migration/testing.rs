@@ -174,6 +174,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         wire_abilities: None,
         notes: Some(Default::default()),
         outdated_data: Vec::new(),
+        lost_notes: None,
         start_refusal: None,
         was_shut_down: false,
         listed_homes: vec![],

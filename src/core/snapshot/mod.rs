@@ -220,6 +220,9 @@ pub struct DomuSnapshot {
     /// before 0.8.0 do not tell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outdated_data: Vec<AbandonedData>,
+    /// Why `notes` or `outdated_data` may lack old data. Releases before 0.8.0 do not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_notes: Option<StoredNote>,
     /// For a domU that may be down: why `start` would be refused or fail here. Releases before
     /// 0.8.0 do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,7 +3,7 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
@@ -47,6 +47,8 @@ pub enum DiskDoubt {
     /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
     /// So the disk may hold that old data.
     UnreadGeneration { why: Message },
+    /// That host has lost what would tell of old data, as this note says.
+    LostNotes(HostName, Note),
 }
 
 impl DiskDoubt {
@@ -64,6 +66,10 @@ impl DiskDoubt {
             DiskDoubt::UnreadGeneration { why } => msg!(
                 "cannot tell whether its data is from before a failover: {}",
                 why
+            ),
+            DiskDoubt::LostNotes(host, why) => msg!(
+                "cannot tell whether its data is from before a failover: {}",
+                msg!("{}: {}", host, why.what)
             ),
             DiskDoubt::OldData(old) | DiskDoubt::Outdated(old) => old.describe(),
             DiskDoubt::OldCopy(record) => record.note().what,
@@ -96,6 +102,12 @@ impl DiskDoubt {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
         }
+    }
+
+    /// Only the other host may have known that the data here is old.
+    pub(crate) fn by_lost_notes(there: &DomuSnapshot) -> Option<DiskDoubt> {
+        let why = there.lost_notes.as_ref()?.to_note();
+        Some(DiskDoubt::LostNotes(there.host.clone(), why))
     }
 
     /// `is_owed`: a host owes a verify of the resource. `last_writer` is called only if it matters.
@@ -192,7 +204,9 @@ impl DiskDoubt {
             DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
-            DiskDoubt::OldData(_) | DiskDoubt::UnreadGeneration { .. } => {
+            DiskDoubt::OldData(_)
+            | DiskDoubt::UnreadGeneration { .. }
+            | DiskDoubt::LostNotes(..) => {
                 is_named_in_failover || is_cold_arrival || cause.is_for_cluster()
             }
         }
@@ -226,6 +240,11 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         }
         DiskDoubt::UnreadGeneration { .. } => {
             vec![failover.as_fix_if(msg!("its last writes may be lost"))]
+        }
+        DiskDoubt::LostNotes(host, why) => {
+            let mut advice = Vec::from_iter(why.advice.iter().map(|it| it.clone().on(host)));
+            advice.push(failover.as_fix_if(msg!("its last writes may be lost")));
+            advice
         }
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             let replace = msg!("Put a config with the right disks into /etc/xen.");

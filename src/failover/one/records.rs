@@ -26,8 +26,10 @@ pub(super) fn record_start(
     old_data: &[DiskDoubt],
 ) {
     let domu = checked.domu_in_fleet();
-    // The domU goes on from the old data, so the notes that call it old no longer hold.
-    if old_data.iter().any(DiskDoubt::is_old_data) {
+    // The domU goes on from the old data, so the notes that call it old no longer hold. Nor do
+    // those that a peer has lost.
+    let is_settled = |it: &DiskDoubt| it.is_old_data() || matches!(it, DiskDoubt::LostNotes(..));
+    if old_data.iter().any(is_settled) {
         abandoned::accept_old_data_on_all_hosts(context, &domu);
     }
     // The stop mark comes before the takeover, which is kept in the same file. If that file is

@@ -135,6 +135,7 @@ impl LocalStatus {
                 || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())
                 || snapshot.lacks_an_uplink()
                 || !snapshot.abandoned_data().is_empty()
+                || snapshot.lost_notes.is_some()
                 || !domu.problems().is_empty()
             {
                 snapshots.push(snapshot.clone());

@@ -114,6 +114,7 @@ impl HostState {
             ahead_of_absent_hosts: Vec::new(),
             old_data: Vec::new(),
             outdated_data: Vec::new(),
+            lost_notes: None,
             start_refusal: None,
             was_shut_down: false,
             crash: None,

@@ -22,6 +22,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{Crash, DomuSnapshot};
+use crate::core::words::advice::Note;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
@@ -30,7 +31,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, generations};
 use crate::host::outdated_data;
 use crate::host::start_facts::foreseen_refusal;
-use crate::host::store::autostart_files;
+use crate::host::store::{autostart_files, domu_notes};
 use crate::system::{Call, System};
 use crate::xen;
 
@@ -205,6 +206,9 @@ impl HostState {
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
+        let record = outdated_data::RECORD.read_whole(system);
+        let lost = domu_notes::why_incomplete(system, domu).map(Note::from);
+        snapshot.lost_notes = record.err().or(lost).as_ref().map(StoredNote::of);
         let mut outdated = outdated_data::RECORD.known_entries(system);
         outdated.retain(|old| snapshot.any_replica(&old.resource).is_some());
         snapshot.outdated_data = outdated;
