@@ -56,15 +56,15 @@ pub(in crate::host) fn known(system: &dyn System, domu: &DomuName) -> DomuNotes 
 pub(in crate::host) fn why_incomplete(system: &dyn System, domu: &DomuName) -> Option<Message> {
     match record(domu).lost_change(system) {
         Some(sign) => Some(msg!("{} tells that a note could not be saved", sign)),
-        None => why_both_are_damaged(system, domu),
+        None => why_both_are_lost(system, domu),
     }
 }
 
-/// The error of the file, if its duplicate cannot be read either.
-fn why_both_are_damaged(system: &dyn System, domu: &DomuName) -> Option<Message> {
+/// The error of the file, if its duplicate cannot be read either, or is missing.
+fn why_both_are_lost(system: &dyn System, domu: &DomuName) -> Option<Message> {
     let why = read(system, domu).err()?;
     let duplicate = record(domu).duplicate()?;
-    duplicate.read(system).is_err().then_some(why)
+    duplicate.known(system).is_none().then_some(why)
 }
 
 pub(crate) fn mend_all(system: &dyn System) {
@@ -123,14 +123,14 @@ fn update_with(
         return record.update_with(system, if_full, change);
     }
     let _lock = record.lock(system)?;
-    if why_both_are_damaged(system, domu).is_some() {
+    if why_both_are_lost(system, domu).is_some() {
         record.note_lost_change(system)?;
     }
     // Another process may have replaced the file meanwhile.
     let mut notes = known(system, domu);
     change(&mut notes);
     match record.duplicate() {
-        Some(duplicate) if notes.mark.is_none() => duplicate.update(system, |it| *it = notes),
+        Some(duplicate) if notes.mark.is_none() => duplicate.save(system, &notes),
         _ => record.save(system, &notes),
     }
 }
@@ -304,7 +304,9 @@ pub(in crate::host) fn forget_all_abandoned_data(
     update(system, domu, |notes| {
         notes.abandoned.clear();
         notes.forks.clear();
-    })
+    })?;
+    record(domu).forget_lost_change(system);
+    Ok(())
 }
 
 pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
