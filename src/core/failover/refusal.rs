@@ -234,20 +234,11 @@ impl FailoverRefusal {
             |condition: Message| failover_again(domu, named_dead, &[], condition);
         match self {
             Self::DomainHere(_) => vec![recover],
-            // One end is StandAlone. The network may be fine: that end does not try to connect
-            // until `recover` is run on its host.
+            // One end is StandAlone, and does not try to connect. The network may be fine.
             Self::UpButDisconnected {
-                host,
-                standalone: Some(Side::There),
+                standalone: Some(_),
                 ..
-            } => vec![
-                Advice::reconnect(domu).on(host),
-                OwnCommand::StatusOfFleet.as_see(),
-            ],
-            Self::UpButDisconnected {
-                standalone: Some(Side::Here),
-                ..
-            } => Advice::for_standalone_disk(domu),
+            } => vec![Advice::compare_sides()],
             // No end is known to be StandAlone, which points to the network.
             Self::UpButDisconnected {
                 standalone: None, ..

@@ -87,11 +87,10 @@ impl Domu<'_> {
         }
     }
 
-    /// Whether `recover` can connect a StandAlone disk shows only on both of its sides.
     fn plain_recover(&self, problem: &Problem) -> Vec<Advice> {
         let is_standalone = matches!(problem, Problem::StandAlone | Problem::MayRunTwice(_));
         if is_standalone && self.is_standalone_towards_unseen_host() {
-            return Advice::for_standalone_disk(&self.name);
+            return vec![Advice::compare_sides()];
         }
         vec![Advice::recover(&self.name)]
     }

@@ -30,14 +30,9 @@ impl Advice {
         OwnCommand::Recover(domu).as_fix()
     }
 
-    /// For a StandAlone disk. `recover` connects it only if no changes are lost by that.
-    pub(crate) fn reconnect(domu: &DomuName) -> Advice {
-        Advice::recover(domu).when(msg!("only one side has changed"))
-    }
-
-    /// The same, with the command that compares the sides.
-    pub(crate) fn for_standalone_disk(domu: &DomuName) -> Vec<Advice> {
-        vec![Advice::reconnect(domu), OwnCommand::StatusOfFleet.as_see()]
+    /// For a StandAlone disk. Only both of its sides together show whether `recover` can connect it.
+    pub(crate) fn compare_sides() -> Advice {
+        OwnCommand::StatusOfFleet.as_see()
     }
 
     /// For a split brain below several domUs.
@@ -273,23 +268,19 @@ impl Advice {
         }
     }
 
-    /// Like `when`, but an `If` gets this condition too, before its own.
-    pub(crate) fn also_if(self, condition: Message) -> Advice {
-        match self {
-            Advice::If(own, command) => Advice::If(msg!("{}, and {}", condition, own), command),
-            other => other.when(condition),
-        }
-    }
-
     /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
     /// result ends the maintenance first.
     pub(crate) fn after_maintenance(self) -> Advice {
-        if let Advice::On(host, advice) = self {
-            return advice.after_maintenance().on(&host);
-        }
+        let is_over = msg!("the maintenance is over");
         let end = vec![OwnCommand::EndMaintenance.to_string()];
-        self.also_if(msg!("the maintenance is over"))
-            .preceded_by(end)
+        match self {
+            Advice::Fix(_) => self.when(is_over).preceded_by(end),
+            Advice::If(own, command) => {
+                Advice::If(msg!("{}, and {}", is_over, own), command).preceded_by(end)
+            }
+            Advice::On(host, advice) => advice.after_maintenance().on(&host),
+            other => other,
+        }
     }
 
     /// Returns this advice as a user on `host` should read it: a command for that very host loses

@@ -149,7 +149,7 @@ fn stray_replicas(
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
         if is_disconnected && !checked.contains(&domu.name) {
             let what = msg!("DRBD is StandAlone, probably a split brain");
-            let note = Note::new(what, Advice::for_standalone_disk(&domu.name));
+            let note = Note::new(what, [Advice::compare_sides()]);
             found.push(Finding::of_stray_replica(&domu.name, note));
         }
     }

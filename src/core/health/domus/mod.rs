@@ -156,7 +156,7 @@ fn check_without_valid_entry(
     // The domU may run here on a StandAlone disk. The peer cannot see that, and may have started it
     // too. For a domU with a valid entry, the checks of the migration report such a disk.
     if let Some(warning) = running_twice_warning(here) {
-        let note = Note::new(warning.what, Advice::for_standalone_disk(domu));
+        let note = Note::new(warning.what, [Advice::compare_sides()]);
         findings.push(Finding::fault(domu, "drbd", note));
     }
     // The table has an entry, but with an error. That is reported with the faults of the table.

@@ -405,7 +405,7 @@ fn the_advice_for_standalone_depends_on_drbd_conf() {
     expect(
         |s| s.replicas[0].peers[0].connection = Connection::StandAlone,
         "wait",
-        "If beta is reachable, and only one side has changed: xen-migrate recover web",
+        "See: xen-migrate status --fleet",
     );
     let for_good = |s: &mut Situation| {
         s.replicas[0].peers[0].connection = Connection::StandAlone;

@@ -139,7 +139,7 @@ fn objection_to_standalone(
     configured: &ResourceConfig,
     link: &DrbdLink<'_>,
 ) -> Note {
-    let (domu, name) = (facts.domu, &configured.resource);
+    let name = &configured.resource;
     if let Some(job) = unfinished_move(facts.disk_jobs, name) {
         let mut note = job.note();
         if absent::answer_of(facts, link).is_none() {
@@ -148,7 +148,7 @@ fn objection_to_standalone(
         }
         return note;
     }
-    // The usual advice is `recover`, for a split brain. But if drbd.conf allows two Primaries,
+    // The usual cause is a split brain. But if drbd.conf allows two Primaries,
     // there is another possible cause: a claim switches that option off for a while, and two ends
     // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the
     // option and connects. If it is a split brain after all, DRBD reports that then.
@@ -156,13 +156,11 @@ fn objection_to_standalone(
     let advice = if configured.options.two_primaries && may_adjust {
         vec![Advice::Fix(format!("drbdadm adjust {name}"))]
     } else if absent::answer_of(facts, link).is_some() {
-        Advice::for_standalone_disk(domu)
+        vec![Advice::compare_sides()]
     } else {
-        let host = link.display_name();
-        let is_reachable = msg!("{} is reachable", host);
         vec![
-            Advice::reconnect(domu).also_if(is_reachable),
-            advice_to_fail_over(facts, &host),
+            Advice::compare_sides(),
+            advice_to_fail_over(facts, &link.display_name()),
         ]
     };
     let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
@@ -187,9 +185,7 @@ fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Not
     }
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {
-        Some(resource) if resource.replica.is_standalone() => {
-            return Note::new(what, Advice::for_standalone_disk(&there.domu));
-        }
+        Some(resource) if resource.replica.is_standalone() => Advice::compare_sides(),
         Some(resource) if resource.replica.is_up() => {
             Advice::Do(msg!("Restore the network link between the hosts."))
         }

@@ -81,7 +81,6 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("it is StandAlone again", is_any_host_standalone),
     ("that does not help", is_any_host_standalone),
     ("it was only disconnected by hand", has_no_split_brain),
-    ("only one side has changed", has_no_split_brain),
     ("the changes of HOST can be discarded", loses_split_brain),
     ("HOST has no changes that you need", is_not_keeper),
     ("this host has no changes that you need", is_not_keeper),

@@ -114,7 +114,12 @@ impl Checks<'_> {
         let mut ends = [Some(on_source), on_target].into_iter().flatten();
         // A StandAlone end does not try to connect, so restoring the network would not help.
         if ends.any(|end| end.replica.is_standalone()) {
-            return Some(Advice::reconnect(&self.here.domu));
+            let written_there = on_target.and_then(|it| it.kib_written_without(&self.here.host));
+            let is_between_the_two = on_source.standalone_thirds(&self.migration.to).is_empty();
+            if written_there == Some(0) && is_between_the_two {
+                return Some(Advice::recover(&self.here.domu));
+            }
+            return Some(Advice::compare_sides());
         }
         let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
             && self.there.is_some_and(|there| there.read_errors.is_empty());
