@@ -49,7 +49,8 @@ pub(super) fn run(
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
     for domu in &known {
-        report.add_problems(&domu.problems_in_order(), reader);
+        let problems = lost_peers::problems(domu, with_lost_peers.as_ref());
+        report.add_problems(&problems, reader);
     }
     let of_lost_peers = match &with_lost_peers {
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),

@@ -2,7 +2,7 @@
 //! asked, so that a cut link is not taken for a dead host.
 
 use super::report::ProblemReport;
-use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, Fleet, Location, Verdict};
+use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Verdict};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
@@ -13,11 +13,13 @@ use std::collections::HashSet;
 use std::slice;
 
 /// This host, and the answers of the lost peers that may have other guests than the `listed` ones,
-/// or one of those that nothing here can locate.
+/// or one of those that nothing here can locate, or the other side of a StandAlone disk.
 pub(super) fn ask(system: &dyn System, status: &LocalStatus, listed: &[Domu<'_>]) -> Option<Fleet> {
     let local = &status.fleet;
-    let located = listed.iter().filter(|domu| !is_unlocated(domu));
-    let disks = located.flat_map(|domu| domu.here().exclusive_disks());
+    let is_in_doubt =
+        |domu: &Domu<'_>| is_unlocated(domu) || domu.is_standalone_towards_unseen_host();
+    let clear = listed.iter().filter(|domu| !is_in_doubt(domu));
+    let disks = clear.flat_map(|domu| domu.here().exclusive_disks());
     let accounted_for: HashSet<_> = disks.map(DiskOnHost::name).collect();
     let hosts = local.lost_peers(|name| !accounted_for.contains(name));
     if hosts.is_empty() {
@@ -41,6 +43,16 @@ pub(super) fn locate<'a>(domu: Domu<'a>, fleet: Option<&'a Fleet>) -> Domu<'a> {
     let asked = fleet.filter(|_| is_unlocated(&domu));
     let told = asked.map(|fleet| fleet.domu(&domu.name));
     told.filter(|it| !is_unlocated(it)).unwrap_or(domu)
+}
+
+/// The problems of a listed domU. Those of a StandAlone disk are found on both of its sides, if the
+/// other has answered.
+pub(super) fn problems(domu: &Domu<'_>, fleet: Option<&Fleet>) -> Vec<DomuProblem> {
+    let asked = fleet.filter(|_| domu.is_standalone_towards_unseen_host());
+    match asked.map(|fleet| fleet.domu(&domu.name)) {
+        Some(told) if !told.is_standalone_towards_unseen_host() => told.problems_in_order(),
+        _ => domu.problems_in_order(),
+    }
 }
 
 /// Adds their guests and the silent peers to the report. Returns the guests for the table.

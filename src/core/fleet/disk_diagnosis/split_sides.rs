@@ -16,7 +16,7 @@ impl<'a> Domu<'a> {
         disks.any(|disk| disk.is_exclusive() && disk.replica.is_standalone())
     }
 
-    pub(in crate::core::fleet) fn is_standalone_towards_unseen_host(&self) -> bool {
+    pub(crate) fn is_standalone_towards_unseen_host(&self) -> bool {
         self.disks().any(|disk| {
             let mut links = disk.links.iter();
             links.any(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))
