@@ -107,7 +107,7 @@ impl<'a> Starter<'a> {
         let lock = lock_starts(context, purpose)?;
         let mut boot_state =
             autostart_files::boot_state_for_update(context.system, context.console);
-        boot_state.version = BootState::VERSION;
+        boot_state.begin_starts();
         Ok(Starter {
             context,
             purpose: purpose.to_string(),

@@ -153,8 +153,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
         }
         RoundTrigger::Recheck => {}
     }
-    boot_state.has_unseen_disks |= boot_state.version == 0;
-    boot_state.version = BootState::VERSION;
+    boot_state.begin_starts();
     boot_state.daemon_stopped_at = None;
     if scope == RoundScope::AllDomus {
         boot_state.has_unfinished_round = true;

@@ -125,6 +125,13 @@ impl BootState {
     /// take to mean that nothing has run since the boot.
     pub(crate) const VERSION: u32 = 1;
 
+    /// For each command that starts domUs. Whichever is the first since the boot leaves it to the next
+    /// round to look for late disks.
+    pub(crate) fn begin_starts(&mut self) {
+        self.has_unseen_disks |= self.version == 0;
+        self.version = BootState::VERSION;
+    }
+
     /// Adds an outcome. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own. `domu` is `None` if the config is invalid.
     pub fn record_outcome(
