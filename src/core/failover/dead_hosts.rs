@@ -16,7 +16,6 @@
 
 use super::disks::is_failover_by_name;
 use super::{FailoverFacts, FailoverRefusal};
-use crate::core::action::Side;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
@@ -341,11 +340,7 @@ fn cut_off_refusal(
         Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
             host,
             resource,
-            standalone: if disk.replica.is_standalone() {
-                Some(Side::Here)
-            } else {
-                remote.is_standalone().then_some(Side::There)
-            },
+            is_standalone: disk.replica.is_standalone() || remote.is_standalone(),
         },
         // Its drbd.conf lacks the resource, as in the middle of a `disk move`.
         None if fleet.inventory_of(&host).is_some_and(|it| {

@@ -5,7 +5,6 @@
 //! checks are in the other files of this folder; this one only words their result. A *witness* is
 //! another host that was asked what it sees of the dead one.
 
-use crate::core::action::Side;
 use crate::core::fleet::NoAnswer;
 use crate::core::stored::status_file::StateEntry;
 use crate::core::words::advice::{self, Advice, Note};
@@ -67,8 +66,8 @@ pub enum FailoverRefusal {
     UpButDisconnected {
         host: HostName,
         resource: ResourceName,
-        /// The end that does not try to reach the other, if there is one.
-        standalone: Option<Side>,
+        /// One end does not try to reach the other.
+        is_standalone: bool,
     },
 
     // Reasons to doubt that a host is dead.
@@ -234,15 +233,13 @@ impl FailoverRefusal {
             |condition: Message| failover_again(domu, named_dead, &[], condition);
         match self {
             Self::DomainHere(_) => vec![recover],
-            // One end is StandAlone, and does not try to connect. The network may be fine.
+            // The network may be fine.
             Self::UpButDisconnected {
-                standalone: Some(_),
+                is_standalone: true,
                 ..
             } => vec![Advice::compare_sides()],
             // No end is known to be StandAlone, which points to the network.
-            Self::UpButDisconnected {
-                standalone: None, ..
-            } => vec![
+            Self::UpButDisconnected { .. } => vec![
                 Advice::Do(msg!("Restore the network link between the hosts.")),
                 recover.when(msg!("that is resolved")),
             ],
