@@ -7,7 +7,7 @@
 use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::notes::AbandonedData;
@@ -145,6 +145,20 @@ fn is_of_no_use(system: &dyn System, here: &DrbdState, old: &AbandonedData) -> b
     replica.is_up_to_date()
         && replica.peers_are_up_to_date()
         && (is_in_use || !is_held_by(system, here, replica, std::slice::from_ref(old)))
+}
+
+/// For a standby whose damaged notes a mark has replaced. No disk has old data while a peer uses
+/// them and all replicas are current, so the loss need not keep that peer from the next start.
+pub(crate) fn settle_lost_notes(system: &dyn System, here: &DomuSnapshot) {
+    let is_current_and_used = |it: &ResourceSnapshot| {
+        !it.configured.options.two_primaries
+            && it.replica.peer_is_primary()
+            && it.replica.is_up_to_date()
+            && it.replica.peers_are_up_to_date()
+    };
+    if !here.replicas.is_empty() && here.all_replicas().all(is_current_and_used) {
+        domu_notes::record(&here.domu).forget_lost_change(system);
+    }
 }
 
 /// One note is kept for each resource and host.

@@ -107,7 +107,9 @@ fn act(
     match request {
         // The steps of `stop`, `start`, `forget` and a failover.
         LifecycleRequest::Mark(mark) => {
-            placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
+            placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
+            outdated_data::settle_lost_notes(system, here);
+            Ok(())
         }
         LifecycleRequest::Stop(timeout) => {
             let recorder = begin_history_entry(Operation::Stop).with_source(&here.host);
