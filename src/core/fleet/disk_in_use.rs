@@ -123,7 +123,11 @@ fn no_good_disk_problem(disk: &DiskOnHost<'_>) -> Problem {
         volumes.any(|volume| matches!(volume.disk, Disk::Consistent | Disk::Outdated))
     };
     match disk.links.iter().find(has_older_data) {
-        Some(link) => Problem::OnlyOlderDisk(name, PeerName::of(link)),
+        Some(link) => Problem::OnlyOlderDisk {
+            resource: name,
+            peer: PeerName::of(link),
+            is_standalone: false,
+        },
         None => Problem::NoDiskLeft(name),
     }
 }

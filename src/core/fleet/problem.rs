@@ -203,7 +203,12 @@ pub enum Problem {
     /// This host has no disk on purpose, and reaches no good one. These peers have a disk.
     NoDiskReached(ResourceName, Vec<PeerName>),
     /// The local disk has failed, and that of this peer lacks the last writes.
-    OnlyOlderDisk(ResourceName, PeerName),
+    OnlyOlderDisk {
+        resource: ResourceName,
+        peer: PeerName,
+        /// DRBD has refused that peer, or was disconnected by hand, which outdates it too.
+        is_standalone: bool,
+    },
     PeerDiskFailed {
         resource: ResourceName,
         peer: PeerName,
@@ -610,9 +615,9 @@ impl DomuProblem {
                 "cannot read or write: {} has no disk on this host, and reaches no good one",
                 name
             ),
-            Problem::OnlyOlderDisk(name, peer) => msg!(
+            Problem::OnlyOlderDisk { resource, peer, .. } => msg!(
                 "local disk of {} failed, and {} has only older data",
-                name,
+                resource,
                 peer.display_name
             ),
             Problem::PeerDiskFailed {

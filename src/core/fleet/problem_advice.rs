@@ -41,7 +41,7 @@ impl Problem {
             | Problem::PeerDiskFailed { resource, .. }
             | Problem::DiskLate(resource, _)
             | Problem::NoDiskLeft(resource)
-            | Problem::OnlyOlderDisk(resource, _) => Some(resource),
+            | Problem::OnlyOlderDisk { resource, .. } => Some(resource),
             _ => None,
         }
     }
@@ -253,15 +253,11 @@ impl DomuProblem {
                     hosts
                 ))]
             }
-            Problem::OnlyOlderDisk(name, _) => vec![
-                Advice::attach_disk(name),
-                // `status` then names the hosts with that older data.
-                Advice::If(
-                    msg!("the newer data cannot be rescued"),
-                    format!("{tool} destroy {domu}"),
-                ),
-                Advice::Then(OwnCommand::StatusOfFleet.to_string()),
-            ],
+            Problem::OnlyOlderDisk {
+                resource,
+                is_standalone,
+                ..
+            } => self.advice_beside_older_disk(resource, *is_standalone),
             Problem::OnlyDiskDisconnected(name, peer) => vec![
                 Advice::bring_back(&peer.display_name),
                 Advice::rescue_failed_disk(name, &self.host),
@@ -302,6 +298,23 @@ impl DomuProblem {
                 migrate,
             ));
         }
+        advice
+    }
+
+    /// The advice for a running domU whose disk on this host has failed, while the peer's is Outdated.
+    fn advice_beside_older_disk(&self, name: &ResourceName, is_standalone: bool) -> Vec<Advice> {
+        let mut advice = Vec::new();
+        if is_standalone {
+            let by_hand = msg!("DRBD was disconnected by hand after the disk had failed");
+            advice.push(Advice::If(by_hand, format!("drbdadm connect {name}")));
+        }
+        let destroy = format!("{} destroy {}", self.toolstack, self.domu);
+        advice.extend([
+            Advice::attach_disk(name),
+            Advice::If(msg!("the newer data cannot be rescued"), destroy),
+            // `status` then names the hosts with that older data.
+            Advice::Then(OwnCommand::StatusOfFleet.to_string()),
+        ]);
         advice
     }
 

@@ -34,7 +34,7 @@ impl Problem {
             | Problem::NoDiskReached(..)
             | Problem::ResyncSourceLost(_)
             | Problem::OnlyDiskDisconnected(..)
-            | Problem::OnlyOlderDisk(..)
+            | Problem::OnlyOlderDisk { .. }
             | Problem::NoUplink {
                 is_cut_off: true, ..
             } => Severity::Critical,
@@ -60,7 +60,7 @@ impl Problem {
                     | Problem::IoSuspended(..)
                     | Problem::NoDiskLeft(_)
                     | Problem::NoDiskReached(..)
-                    | Problem::OnlyOlderDisk(..)
+                    | Problem::OnlyOlderDisk { .. }
                     | Problem::OnlyDiskDisconnected(..)
                     | Problem::ResyncSourceLost(_)
                     | Problem::NotConnected {

@@ -62,7 +62,11 @@ impl<'a> Domu<'a> {
         if let [Problem::OnlyDiskDisconnected(name, peer)] = &problems[..]
             && self.is_outdated_on(peer.host.as_ref(), name)
         {
-            problems = vec![Problem::OnlyOlderDisk(name.clone(), peer.clone())];
+            problems = vec![Problem::OnlyOlderDisk {
+                resource: name.clone(),
+                peer: peer.clone(),
+                is_standalone: disk.replica.is_standalone(),
+            }];
         }
         // A shared resource is Secondary on the host to which the domU would migrate.
         problems.extend(unpromoted_target_problem(on, disk));

@@ -198,6 +198,10 @@ const CONDITIONS: &[(&str, Answering)] = &[
         "only a paused NAME is there, and you have destroyed it",
         only_a_person,
     ),
+    (
+        "DRBD was disconnected by hand after the disk had failed",
+        only_a_person,
+    ),
     ("no other host has changed the volume", only_a_person),
     ("no other host lists it", only_a_person),
     ("no other host runs it", only_a_person),
