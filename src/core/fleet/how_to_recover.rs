@@ -64,7 +64,7 @@ impl Domu<'_> {
         {
             return vec![on.how_to_end_migration(name)];
         }
-        let Some(host) = partner.or_else(|| problem.host_needed_by_recover(on)) else {
+        let Some(host) = partner.or_else(|| problem.host_needed_by_recover(self, on)) else {
             return self.plain_recover(problem);
         };
         // A new machine cannot be asked until a person has accepted its host key.
@@ -89,7 +89,8 @@ impl Domu<'_> {
 
     fn plain_recover(&self, problem: &Problem) -> Vec<Advice> {
         let is_standalone = matches!(problem, Problem::StandAlone | Problem::MayRunTwice(_));
-        if is_standalone && self.is_standalone_towards_unseen_host() {
+        let has_asked = self.fleet.is_some_and(|it| !it.others.is_empty());
+        if is_standalone && !has_asked && self.is_standalone_towards_unseen_host() {
             return vec![Advice::compare_sides()];
         }
         vec![Advice::recover(&self.name)]
@@ -98,7 +99,11 @@ impl Domu<'_> {
 
 impl Problem {
     /// The host that `recover` has to ask before it can do anything about this problem.
-    fn host_needed_by_recover<'a>(&'a self, on: &'a DomuOnHost<'_>) -> Option<&'a HostName> {
+    fn host_needed_by_recover<'a>(
+        &'a self,
+        domu: &Domu<'_>,
+        on: &'a DomuOnHost<'_>,
+    ) -> Option<&'a HostName> {
         match self {
             Problem::VisitorGone(host) | Problem::RunsHereButRecordedOn(host) => Some(host),
             Problem::RehomedWhileAway { former, .. } => Some(former),
@@ -107,7 +112,12 @@ impl Problem {
             Problem::StandAlone => match (on.state_entry, on.table_hosts) {
                 (Some(entry), _) => Some(&entry.host),
                 (_, Some([standby])) if on.disks.iter().all(has_one_peer) => Some(standby),
-                _ => on.links().find(|link| link.is_standalone())?.host(),
+                // It connects those that answer, and a failover may be waiting for that.
+                _ => {
+                    let standalone = on.links().filter(|link| link.is_standalone());
+                    let hosts = standalone.filter_map(|link| link.host());
+                    hosts.min_by_key(|host| domu.answer_status(host) != AnswerStatus::Answered)
+                }
             },
             _ => None,
         }
