@@ -240,7 +240,12 @@ impl Inventory {
             msg!("{} is to be its standby", target),
             join(commands, " && "),
         );
-        Some(HostProblem::new(what, Some(advice)))
+        // A move copies from the disks here, whose own problem comes first.
+        let is_source = |name| self.replica(name).is_some_and(|it| it.is_up_to_date());
+        Some(HostProblem::new(
+            what,
+            config.resources.iter().all(is_source).then_some(advice),
+        ))
     }
 }
 
