@@ -198,6 +198,15 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
     }
 
+    /// Whether the metadata shows no generation that the two disks have in common, as when one was made
+    /// anew and written to. An empty bitmap then proves nothing.
+    pub(crate) fn is_unrelated_to(&self, other: &Replica) -> bool {
+        match (&self.data_generation, &other.data_generation) {
+            (Some(one), Some(other)) => !one.is_related_to(other),
+            _ => false,
+        }
+    }
+
     /// Whether a local disk is Inconsistent, and no connected host has an UpToDate one.
     pub(crate) fn has_lost_resync_source(&self) -> bool {
         let mut volumes = self.volumes.iter();

@@ -4,6 +4,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::inventory::unfinished_move;
 use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::core::words::size::describe_kib;
@@ -23,13 +24,14 @@ impl<'a> Domu<'a> {
         })
     }
 
-    /// The advice if both sides have written, so that `recover` could only explain that.
+    /// The advice if `recover` could connect nothing, and would only explain why.
     pub(in crate::core::fleet) fn how_to_end_split_brain(&self) -> Option<Vec<Advice>> {
         if self.has_writers_apart() && self.is_split_below_other_guests() {
             return Some(vec![Advice::discard_neither_side()]);
         }
         if !self.needs_choice_of_side() {
-            return None;
+            let explain = OwnCommand::Recover(&self.name).as_see();
+            return self.has_incomparable_pair().then_some(vec![explain]);
         }
         // The move has the command, and asks before it gives up a side.
         if self.has_unfinished_move() {
@@ -58,6 +60,18 @@ impl<'a> Domu<'a> {
             && !kept_disks.any(DiskOnHost::has_failed)
             && with_domain.count() < 2
             && !self.is_in_migration()
+    }
+
+    /// Whether a StandAlone disk has two replicas, and their bitmaps prove nothing: one has failed, or
+    /// they have no generation in common.
+    fn has_incomparable_pair(&self) -> bool {
+        let mut standalone = self
+            .disks()
+            .filter(|it| it.replica.is_standalone() && it.links.len() == 1);
+        standalone.any(|one| {
+            let mut ends = self.disks().filter(|end| end.name() == one.name());
+            ends.any(|end| end.has_failed() || end.replica.is_unrelated_to(one.replica))
+        })
     }
 
     /// Whether a disconnected resource has the volumes or images of guests on top of it.

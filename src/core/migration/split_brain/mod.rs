@@ -174,13 +174,8 @@ pub(crate) fn is_either_standalone(
     })
 }
 
-/// Whether the metadata shows no generation that the two disks have in common, as when one was made
-/// anew and written to. An empty bitmap then proves nothing.
 pub(crate) fn are_unrelated(one: &ResourceSnapshot, other: &ResourceSnapshot) -> bool {
-    match (&one.replica.data_generation, &other.replica.data_generation) {
-        (Some(one), Some(other)) => !one.is_related_to(other),
-        _ => false,
-    }
+    one.replica.is_unrelated_to(&other.replica)
 }
 
 /// Whether the resource is connected to that host.

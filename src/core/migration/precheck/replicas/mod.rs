@@ -116,7 +116,7 @@ impl Checks<'_> {
         if ends.any(|end| end.replica.is_standalone()) {
             let written_there = on_target.and_then(|it| it.kib_written_without(&self.here.host));
             let is_between_the_two = on_source.standalone_thirds(&self.migration.to).is_empty();
-            if written_there == Some(0) && is_between_the_two {
+            if written_there == Some(0) && is_between_the_two && on_source.replica.is_up_to_date() {
                 return Some(Advice::recover(&self.here.domu));
             }
             return Some(Advice::compare_sides());
