@@ -84,10 +84,11 @@ impl Advice {
     /// For a domU that has ended on a host which cannot confirm it. The operator has to vouch for
     /// that, which `failover` lets them do without declaring a host dead.
     pub(crate) fn failover_after_end_on(host: &HostName, domu: &DomuName) -> Advice {
+        let reason = format!("'stopped on {host}'");
         let failover = OwnCommand::Failover {
             domu,
             dead: &[],
-            reason: Some(&format!("'stopped on {host}'")),
+            reason: Some(&reason),
         };
         failover.as_fix_if(msg!("{} should run", domu))
     }
