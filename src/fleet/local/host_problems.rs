@@ -2,17 +2,17 @@
 
 use super::LocalStatus;
 use crate::core::config::migrate_tab;
+use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
-use crate::host::old_copies;
 use crate::host::store::{domu_lists, domu_notes, growing_disks, settings, write_probe};
+use crate::host::{old_copies, outdated_data};
 use crate::msg;
 use crate::system::System;
 
@@ -149,21 +149,27 @@ impl LocalStatus {
         problems
     }
 
-    /// A running domU that has lost a note would otherwise show that only by staying down after the
-    /// next boot. For a stopped one, the gate tells it.
+    /// A lost note keeps domUs from starting here and on the peers, which would otherwise show only
+    /// after the next boot. For a listed domU that is down, the gate tells it.
     fn lost_note_problems(&self, system: &dyn System) -> Vec<HostProblem> {
+        let why = |sign: &str| msg!("{} tells that a note could not be saved", sign);
+        // Either note guards against the old data that a replaced disk gets from its peer.
+        let advice = |sign: &str| Some(OwnFile::OutdatedData.advice(sign));
         let mut problems = Vec::new();
-        for domu in &self.listed {
-            if self.host_state.has_domain(domu)
-                && let Some(sign) = domu_notes::record(domu).lost_change(system)
-            {
-                let why = msg!("{} tells that a note could not be saved", sign);
-                let what = msg!("{}: {}", domu, msg!("would not start again: {}", why));
-                // The note guards against the old data that a replaced disk gets from its peer.
-                let condition = msg!("no disk has failed lately");
-                let advice = Advice::If(condition, format!("mv {sign} {sign}.damaged"));
-                problems.push(HostProblem::new(what, Some(advice)));
+        for (domu, sign) in domu_notes::lost_changes(system) {
+            let mut snapshots = self.fleet.here.snapshots.iter();
+            if !snapshots.any(|it| it.domu == domu && it.may_be_down()) {
+                let what = msg!(
+                    "{}: {}",
+                    domu,
+                    msg!("would not start again: {}", why(&sign))
+                );
+                problems.push(HostProblem::new(what, advice(&sign)));
             }
+        }
+        if let Some(sign) = outdated_data::RECORD.lost_change(system) {
+            let what = msg!("{}: {}", why(&sign), msg!("no domU starts here"));
+            problems.push(HostProblem::new(what, advice(&sign)));
         }
         problems
     }

@@ -67,6 +67,14 @@ fn why_both_are_lost(system: &dyn System, domu: &DomuName) -> Option<Message> {
     duplicate.known(system).is_none().then_some(why)
 }
 
+/// The sign of each domU whose notes have lost a change.
+pub(crate) fn lost_changes(system: &dyn System) -> BTreeMap<DomuName, String> {
+    let mut domus: Vec<DomuName> = owners(system, FOLDER, ".json");
+    domus.extend(owners::<DomuName>(system, FOLDER, ".json.lost"));
+    let with_sign = |domu: DomuName| record(&domu).lost_change(system).map(|sign| (domu, sign));
+    domus.into_iter().filter_map(with_sign).collect()
+}
+
 pub(crate) fn mend_all(system: &dyn System) {
     for domu in owners(system, FOLDER, ".json") {
         record(&domu).mend(system);
