@@ -134,6 +134,19 @@ pub(crate) fn note_of_absent_hosts(system: &dyn System, here: &DrbdState) {
         all.retain(|old| !ended.contains(old));
         put_into(all, &found);
     });
+    // A note that was lost would have ended by now, whatever it was about.
+    let is_settled = |file: &ResourceConfig| {
+        here.kernel_replica(&file.resource)
+            .is_some_and(is_current_and_in_use)
+    };
+    if here.read_errors.is_empty() && here.conf.resources.iter().all(is_settled) {
+        RECORD.forget_lost_change(system);
+    }
+}
+
+fn is_current_and_in_use(replica: &Replica) -> bool {
+    let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
+    is_in_use && replica.is_up_to_date() && replica.peers_are_up_to_date()
 }
 
 /// All replicas have the same data, which is newer, or in use and so was chosen.
@@ -141,10 +154,10 @@ fn is_of_no_use(system: &dyn System, here: &DrbdState, old: &AbandonedData) -> b
     let Some(replica) = here.kernel_replica(&old.resource) else {
         return here.read_errors.is_empty() && here.configured_resource(&old.resource).is_none();
     };
-    let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
-    replica.is_up_to_date()
-        && replica.peers_are_up_to_date()
-        && (is_in_use || !is_held_by(system, here, replica, std::slice::from_ref(old)))
+    is_current_and_in_use(replica)
+        || (replica.is_up_to_date()
+            && replica.peers_are_up_to_date()
+            && !is_held_by(system, here, replica, std::slice::from_ref(old)))
 }
 
 /// For a standby whose damaged notes a mark has replaced. No disk has old data while a peer uses
