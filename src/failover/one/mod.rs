@@ -26,7 +26,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::stored::history::Operation;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::{Message, ToMessage};
@@ -141,6 +141,15 @@ fn attempt_failover(
             .map_err(|refusal| refusal.failure(domu, &job.dead))?;
     }
     let old_data = checked.old_data_doubts(system);
+    // The gate may not have seen the notes of the other hosts.
+    if cause == StartCause::FailoverAll
+        && !job.accepts_old_data
+        && let Some(doubt) = old_data.first()
+    {
+        let by_name = OwnCommand::failover(domu).as_fix_if(msg!("its last writes may be lost"));
+        let refusal = FailoverRefusal::NotPermitted(Note::new(doubt.describe(), [by_name]));
+        return Err(refusal.failure(domu, &job.dead));
+    }
 
     // Warn the operator, and end here if this is a dry run or a confirmation is needed.
     if pass == CheckPass::First {
