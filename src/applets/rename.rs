@@ -5,6 +5,7 @@
 //! migration key, and a peer changes the name in `authorized_keys`. The table belongs to the
 //! operator, so for that there is only advice.
 
+use super::setup::way_back::authorized_keys_path;
 use crate::core::config::migrate_tab;
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::stored::rename::HostRename;
@@ -142,7 +143,8 @@ fn move_file(system: &dyn System, from: &str, to: &str) -> Result<(), Message> {
 
 /// Changes the peer's name in its line of authorized_keys. Returns whether a line has changed.
 fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> Result<bool, Message> {
-    let bytes = read(system, AUTHORIZED_KEYS)?.unwrap_or_default();
+    let path = authorized_keys_path(system);
+    let bytes = read(system, &path)?.unwrap_or_default();
     // As Latin-1, so that every byte of a comment is written back as it was.
     let before: String = bytes.into_iter().map(char::from).collect();
     let after = rename.rename_in_authorized_keys(&before);
@@ -150,7 +152,7 @@ fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> Res
         return Ok(false);
     }
     let bytes: Vec<u8> = after.chars().map(|c| c as u8).collect();
-    write(system, AUTHORIZED_KEYS, &bytes)?;
+    write(system, &path, &bytes)?;
     Ok(true)
 }
 

@@ -41,6 +41,12 @@ fn a_domu_on_a_new_resource_migrates_to_a_renamed_host() {
         ("run alpha sed -i s/web/shop/ etc/xen/shop.cfg", true),
         ("run alpha xen-migrate start shop", true),
         ("run alpha xen-migrate init --write", true),
+        // The file with the keys may be a link.
+        (
+            "run alpha mv root/.ssh/authorized_keys root/.ssh/keys",
+            true,
+        ),
+        ("run alpha ln -s keys root/.ssh/authorized_keys", true),
         ("rename beta dom0-alpha", false),
         ("rename beta dom0-delta", true),
         (
@@ -55,6 +61,7 @@ fn a_domu_on_a_new_resource_migrates_to_a_renamed_host() {
             "run delta xen-migrate setup dom0-delta --renamed-from dom0-beta",
             true,
         ),
+        ("run alpha grep -q dom0-delta root/.ssh/keys", true),
         ("run alpha xen-migrate migrate shop", true),
     ] {
         let output = lab(&dir).args(line.split(' ')).output().unwrap();

@@ -15,7 +15,7 @@ mod key;
 mod on_peer;
 mod retired;
 mod steps;
-mod way_back;
+pub(super) mod way_back;
 
 use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{HostArgument, SetupArgs};

@@ -165,7 +165,7 @@ fn rebuild_authorized_line(line: &str, peer: &HostName, rights: KeyRights) -> Op
 }
 
 /// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
-pub(super) fn authorized_keys_path(system: &dyn System) -> String {
+pub(in crate::applets) fn authorized_keys_path(system: &dyn System) -> String {
     let target = system.resolve(Path::new(AUTHORIZED_KEYS));
     target.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string())
 }
