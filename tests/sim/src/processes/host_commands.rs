@@ -11,7 +11,7 @@ use std::io;
 use std::process::Command;
 
 /// The names, and a hint for each that is refused.
-const HOST_COMMANDS: [(&str, &str); 21] = [
+const HOST_COMMANDS: [(&str, &str); 22] = [
     ("apt", "the simulated hosts have no packages"),
     ("apt-get", "the simulated hosts have no packages"),
     ("reboot", ""),
@@ -45,6 +45,7 @@ const HOST_COMMANDS: [(&str, &str); 21] = [
         "killall",
         "`lab plan --in 0 end-transport DOMU`, kill-xl DOMU or kill-tools HOST, and then `lab pass 1`",
     ),
+    ("scp", "`ssh HOST cat FILE` shows a file of another Dom0"),
     ("virsh", "the toolstack of this Dom0 is xl or xm"),
     ("modprobe", "the modules of this Dom0 are a model"),
     ("insmod", "the modules of this Dom0 are a model"),
