@@ -129,7 +129,8 @@ pub(crate) fn old_data_doubt_of(
     }
     let doubt = old.cloned().map(DiskDoubt::OldData);
     let doubt = doubt.or_else(|| outdated_data::doubt(system, metadata, replica, file, others));
-    let doubt = doubt.or_else(|| others.iter().find_map(|it| DiskDoubt::by_lost_notes(it)));
+    let lost = others.iter().find_map(|it| it.objection_by_lost_notes());
+    let doubt = doubt.or(lost.map(DiskDoubt::LostNotes));
     doubt.or_else(|| {
         let why = domu_notes::why_incomplete(system, domu)?;
         Some(DiskDoubt::UnreadGeneration { why })

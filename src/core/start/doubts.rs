@@ -47,8 +47,8 @@ pub enum DiskDoubt {
     /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
     /// So the disk may hold that old data.
     UnreadGeneration { why: Message },
-    /// That host has lost what would tell of old data, as this note says.
-    LostNotes(HostName, Note),
+    /// Another host has lost what would tell of old data, as this note says.
+    LostNotes(Note),
 }
 
 impl DiskDoubt {
@@ -67,10 +67,7 @@ impl DiskDoubt {
                 "cannot tell whether its data is from before a failover: {}",
                 why
             ),
-            DiskDoubt::LostNotes(host, why) => msg!(
-                "cannot tell whether its data is from before a failover: {}",
-                msg!("{}: {}", host, why.what)
-            ),
+            DiskDoubt::LostNotes(why) => why.what.clone(),
             DiskDoubt::OldData(old) | DiskDoubt::Outdated(old) => old.describe(),
             DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::MaybeOldCopy(why) => msg!(
@@ -102,12 +99,6 @@ impl DiskDoubt {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
         }
-    }
-
-    /// Only the other host may have known that the data here is old.
-    pub(crate) fn by_lost_notes(there: &DomuSnapshot) -> Option<DiskDoubt> {
-        let why = there.lost_notes.as_ref()?.to_note();
-        Some(DiskDoubt::LostNotes(there.host.clone(), why))
     }
 
     /// `is_owed`: a host owes a verify of the resource. `last_writer` is called only if it matters.
@@ -241,11 +232,6 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::UnreadGeneration { .. } => {
             vec![failover.as_fix_if(msg!("its last writes may be lost"))]
         }
-        DiskDoubt::LostNotes(host, why) => {
-            let mut advice = Vec::from_iter(why.advice.iter().map(|it| it.clone().on(host)));
-            advice.push(failover.as_fix_if(msg!("its last writes may be lost")));
-            advice
-        }
         DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
             let replace = msg!("Put a config with the right disks into /etc/xen.");
             vec![Advice::Do(replace)]
@@ -261,7 +247,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::Unanswered(host, _) => {
             vec![ping(host), Advice::failover_if_dead(host, facts.domu)]
         }
-        DiskDoubt::MaybeOldCopy(why) => why.advice.clone(),
+        DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
         DiskDoubt::OldCopy(record) => record.note().advice,
         DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
             vec![failover.as_fix_if(msg!("the newer data cannot be rescued"))]

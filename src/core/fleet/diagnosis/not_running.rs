@@ -198,7 +198,10 @@ impl<'a> Domu<'a> {
 
     fn start_refusal_on(&self, host: &HostName) -> Option<Note> {
         let if_unlisted = || Some(self.start_needs_on(host)?.start_refusal.as_ref()?.to_note());
-        self.on(host)?.start_refusal().or_else(if_unlisted)
+        let own = self.on(host)?.start_refusal().or_else(if_unlisted);
+        let others = self.hosts.iter().filter(|on| on.host != host);
+        let mut snapshots = others.filter_map(|on| on.snapshot);
+        own.or_else(|| snapshots.find_map(|it| it.objection_by_lost_notes()))
     }
 
     /// A host with a failed disk cannot see which of the others a verify has doubted.

@@ -3,6 +3,9 @@
 use super::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::words::advice::Note;
+use crate::core::words::command::OwnCommand;
+use crate::msg;
 
 impl DomuSnapshot {
     pub(crate) fn is_in_migration(&self) -> bool {
@@ -16,6 +19,19 @@ impl DomuSnapshot {
         let on = DomuOnHost::of(self);
         let is_used_elsewhere = on.exclusive_disk_links().any(DrbdLink::is_primary);
         is_at_rest && on.domains.is_empty() && !on.disks.is_empty() && !is_used_elsewhere
+    }
+
+    /// Why another host must not start the domU: only this one may have known that its data is old.
+    pub(crate) fn objection_by_lost_notes(&self) -> Option<Note> {
+        let why = self.lost_notes.as_ref()?.to_note();
+        let what = msg!(
+            "cannot tell whether its data is from before a failover: {}",
+            msg!("{}: {}", self.host, why.what)
+        );
+        let mut advice = Vec::from_iter(why.advice.into_iter().map(|it| it.on(&self.host)));
+        let failover = OwnCommand::failover(&self.domu);
+        advice.push(failover.as_fix_if(msg!("its last writes may be lost")));
+        Some(Note::new(what, advice))
     }
 
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
