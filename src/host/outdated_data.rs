@@ -15,7 +15,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::generations::find_abandoned_data;
-use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_notes;
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
 use crate::system::System;
@@ -172,6 +172,21 @@ pub(crate) fn settle_lost_notes(system: &dyn System, here: &DomuSnapshot) {
     if !here.replicas.is_empty() && here.all_replicas().all(is_current_and_used) {
         domu_notes::record(&here.domu).forget_lost_change(system);
     }
+}
+
+/// The domUs with a config here, of which this host has noted abandoned data or has lost a note.
+pub(crate) fn domus_in_doubt(system: &dyn System, here: &HostState) -> Vec<DomuName> {
+    let mut domus = domu_notes::with_abandoned_data(system);
+    domus.extend(domu_notes::lost_changes(system).into_keys());
+    domus.retain(|domu| here.has_config(system, domu));
+    if RECORD.read_whole(system).is_err() {
+        domus.extend(
+            here.resource_owners(system)
+                .into_iter()
+                .map(|(_, domu)| domu),
+        );
+    }
+    domus
 }
 
 /// One note is kept for each resource and host.

@@ -11,6 +11,7 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::outdated_data;
 use crate::host::store::notifier;
 use crate::msg;
 use crate::system::System;
@@ -41,6 +42,12 @@ fn inventory_for_status(
     let mut status = inspect_when_settled(context, |host_state| {
         let host_state = host_state.prefetch_for_many_domus(context.system);
         let mut listed = default_listed_domus(context, &host_state);
+        // A standby does not list a domU, but a start elsewhere has to hear of its notes.
+        for domu in outdated_data::domus_in_doubt(context.system, &host_state) {
+            if !listed.contains(&domu) {
+                listed.push(domu);
+            }
+        }
         listed.retain(|domu| scope.includes(domu));
         let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
         // The inventory is usable without the snapshot of a domU.

@@ -317,6 +317,12 @@ pub(in crate::host) fn forget_all_abandoned_data(
     Ok(())
 }
 
+pub(in crate::host) fn with_abandoned_data(system: &dyn System) -> Vec<DomuName> {
+    let mut domus = owners(system, FOLDER, ".json");
+    domus.retain(|domu| !known(system, domu).abandoned.is_empty());
+    domus
+}
+
 pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
     owners::<DomuName>(system, FOLDER, ".json")
         .iter()
