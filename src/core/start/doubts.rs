@@ -3,7 +3,7 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::MappingFault;
