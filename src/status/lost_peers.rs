@@ -7,6 +7,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::{FleetRequest, LocalStatus, WithoutKey, ask_transitively, own_inventory};
+use crate::host::observe::generations;
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
@@ -27,7 +28,11 @@ pub(super) fn ask(system: &dyn System, status: &LocalStatus, listed: &[Domu<'_>]
     }
     let request = FleetRequest::about(&local.here, &[], WithoutKey::AskNobody);
     let answers = ask_transitively(system, &local.here, hosts, &request, |_| Vec::new());
-    let mut fleet = Fleet::new(local.here.clone(), answers);
+    let mut here = local.here.clone();
+    if listed.iter().any(Domu::is_standalone_towards_unseen_host) {
+        generations::add_to_inventory(system, &status.host_state.drbd, &mut here);
+    }
+    let mut fleet = Fleet::new(here, answers);
     if !fleet.have_all_answered() {
         own_inventory::add_failover_refusals(system, &status.host_state, &mut fleet.here);
     }

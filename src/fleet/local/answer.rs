@@ -54,7 +54,7 @@ fn inventory_for_status(
         let _ = status.add_snapshots(context.system);
         Ok(status)
     })?;
-    let mut snapshots = status.snapshots_worth_sending();
+    let snapshots = status.snapshots_worth_sending();
 
     // What concerns the host as a whole is left out if only some domUs are asked for.
     let mut problems = if scope.domus.is_empty() {
@@ -75,12 +75,9 @@ fn inventory_for_status(
 
     // The `Fleet` has added the resources that are down, but an inventory is sent without them.
     inventory.replicas.retain(Replica::is_up);
-    // Connected disks can disagree without DRBD noticing. So each replica that is sent gets its
-    // data generation, which the host that asks compares with those of the other hosts.
-    let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
-    let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
+    inventory.snapshots = snapshots;
     let host_state = &status.host_state;
-    host_state.drbd.add_generations(context.system, replicas);
+    generations::add_to_inventory(context.system, &host_state.drbd, &mut inventory);
     problems.extend(unread_generation_problems(host_state, &inventory.replicas));
     let is_of_all_domus = scope.domus.is_empty();
     if is_of_all_domus {
@@ -88,7 +85,6 @@ fn inventory_for_status(
             cluster_status::report(context.system, &host_state.host, &host_state.drbd);
     }
     Ok(Inventory {
-        snapshots,
         problems,
         notifier: notifier::read_if_active(context.system).filter(|_| is_of_all_domus),
         ..inventory

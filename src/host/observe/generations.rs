@@ -6,6 +6,7 @@
 //!   replica that has this generation again lacks all that was written since.
 
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
+use crate::core::inventory::Inventory;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::notes::AbandonedData;
 use crate::core::words::names::unique;
@@ -46,6 +47,13 @@ impl DrbdState {
         self.configured_resource(&replica.resource)
             .is_some_and(|configured| replica.may_have_hidden_mismatch(configured))
     }
+}
+
+/// Disks can disagree without DRBD showing it. So the replicas get their data generations, which are
+/// compared with those of the other hosts.
+pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory: &mut Inventory) {
+    let in_snapshots = inventory.snapshots.iter_mut().flat_map(replicas_of);
+    drbd.add_generations(system, inventory.replicas.iter_mut().chain(in_snapshots));
 }
 
 /// Checks whether the replica's current data is one of the `noted` abandoned generations, and
