@@ -73,15 +73,6 @@ fn typed_reason(job: &Job) -> Option<String> {
 
 /// For a domU that is left down. `None` if no host could start it.
 pub(super) fn failover_if_wanted(job: &Job, orphan: &Orphan, us: &HostName) -> Option<Advice> {
-    let advice = failover_advice_if(job, &orphan.domu, if_wanted(orphan));
+    let advice = failover_advice_if(job, &orphan.domu, msg!("it should run"));
     Some(advice.on(orphan.start_on.as_ref()?).as_seen_from(us))
-}
-
-/// The condition for a failover by name, which starts on old data too.
-pub(super) fn if_wanted(orphan: &Orphan) -> Message {
-    let is_wanted = msg!("it should run");
-    if orphan.may_lose_writes() {
-        return msg!("{}, and {}", is_wanted, msg!("its last writes may be lost"));
-    }
-    is_wanted
 }

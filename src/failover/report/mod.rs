@@ -6,7 +6,7 @@
 //! for another host or domU, and [`commands`] spells that.
 //!
 //! [`Orphans`] has the domUs that are down, sorted by what the failover does with them. Advice
-//! about an orphan is for the host that could start it, or else for this host.
+//! about an [`Orphan`] is for the host that could start it, or else for this host.
 
 pub(super) mod commands;
 mod not_started;
@@ -21,7 +21,7 @@ use crate::core::failover::{
     Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
     unasked_tiebreaker_warnings, witness_doubts,
 };
-use crate::core::fleet::{DomuOnHost, Fleet, Orphans};
+use crate::core::fleet::{DomuOnHost, Fleet, Orphan, Orphans};
 use crate::core::standby::selection::SkipReason;
 use crate::core::stored::failover_result::{FailoverResult, why_excepted};
 use crate::core::words::advice::{Advice, Note};
@@ -35,8 +35,8 @@ use crate::host::observe::cluster_status;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
+use commands::failover_all_for;
 use commands::{failover_advice_if, failover_all_command, failover_command, failover_if_wanted};
-use commands::{failover_all_for, if_wanted};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::slice;
@@ -201,9 +201,8 @@ fn report_skipped(
     orphans: &Orphans,
     result: &mut FailoverResult,
 ) {
-    for (orphan, reason) in &orphans.skipped {
-        let domu = &orphan.domu;
-        let host = orphan.start_on.as_ref().unwrap_or(us);
+    for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
+        let host = start_on.as_ref().unwrap_or(us);
         let text = msg!("{} is not started: {}", domu, reason.describe());
         let advice = match reason {
             SkipReason::Refused(refusal) => refusal.advice.clone(),
@@ -222,7 +221,7 @@ fn report_skipped(
             | SkipReason::Removed(_)
             | SkipReason::DisksOf(_)
             | SkipReason::Unlisted(_) => {
-                vec![failover_advice_if(job, domu, if_wanted(orphan))]
+                vec![failover_advice_if(job, domu, msg!("it should run"))]
             }
         };
         let advice: Vec<_> = advice

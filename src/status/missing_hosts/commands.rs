@@ -173,10 +173,9 @@ impl MissingHosts<'_> {
 fn commands_for_stopped_at_home(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     let mut commands = Vec::new();
     for orphan in &orphans.stopped_at_home {
-        let condition = if orphan.may_lose_writes() {
-            msg!("{} is dead and its last writes may be lost", dead)
-        } else {
-            msg!("{} is dead", dead)
+        let condition = match orphan.maybe_old_disk_state {
+            Some(_) => msg!("{} is dead and its last writes may be lost", dead),
+            None => msg!("{} is dead", dead),
         };
         let failover = OwnCommand::failover(&orphan.domu).as_fix_if(condition);
         commands.extend(orphan.start_on.as_ref().map(|host| failover.on(host)));

@@ -47,9 +47,6 @@ pub struct Orphan {
     /// host may have gone on without it.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub maybe_old_disk_state: Option<Disk>,
-    /// A host has noted that its data is old, or has lost its notes.
-    #[serde(skip)]
-    is_doubted_by_notes: bool,
 }
 
 impl Orphan {
@@ -62,11 +59,6 @@ impl Orphan {
     /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_some()
-    }
-
-    /// Whether a failover by name, which accepts old data, may find that.
-    pub(crate) fn may_lose_writes(&self) -> bool {
-        self.maybe_old_disk_state.is_some() || self.is_doubted_by_notes
     }
 }
 
@@ -93,13 +85,10 @@ impl Domu<'_> {
                 self.failover_refusal(on_host.host).is_some(),
             )
         });
-        let mut snapshots = self.hosts.iter().filter_map(|on_host| on_host.snapshot);
-        let has_lost_notes = snapshots.any(|it| it.lost_notes.is_some());
         Orphan {
             domu: self.name.clone(),
             start_on: best.map(|on_host| on_host.host.clone()),
             maybe_old_disk_state: best.and_then(oldest_state),
-            is_doubted_by_notes: has_lost_notes || self.old_data().is_some(),
         }
     }
 
