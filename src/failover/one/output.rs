@@ -51,8 +51,9 @@ pub(super) fn print_warnings(
     if let Some(warning) = &checked.cluster_warning {
         context.err(warning.clone());
     }
-    for doubt in unique(plan.permit.doubts().iter().chain(old_data)) {
-        context.err(doubt.warning());
+    let doubts = plan.permit.doubts().iter().chain(old_data);
+    for warning in unique(doubts.map(DiskDoubt::warning)) {
+        context.err(warning);
     }
     for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
         let text = msg!("Warning: {}: {}", domu, lost.describe(us));
