@@ -92,7 +92,7 @@ impl DomuProblem {
             Problem::Stopped | Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
             Problem::StoppedOrRebootingAway(_) => vec![see_where, self.how_to_start.clone()],
             Problem::StoppedOnOldData(_) => {
-                vec![OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))]
+                vec![Advice::failover_on_old_data(domu)]
             }
             Problem::StoppedWithOlderDisk {
                 resource,

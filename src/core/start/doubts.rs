@@ -250,7 +250,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
         DiskDoubt::OldCopy(record) => record.note().advice,
         DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
-            vec![failover.as_fix_if(msg!("the newer data cannot be rescued"))]
+            vec![Advice::failover_on_old_data(facts.domu)]
         }
     };
     Some(Note::new(doubt.describe(), advice))

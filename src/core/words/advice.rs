@@ -76,6 +76,11 @@ impl Advice {
         failover.as_fix_if(msg!("{} are all dead", join(absent, ", ")))
     }
 
+    /// For a domU whose disks are known to have old data.
+    pub(crate) fn failover_on_old_data(domu: &DomuName) -> Advice {
+        OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))
+    }
+
     /// For a domU that somebody may have stopped on purpose.
     pub(crate) fn start_if_wanted(domu: &DomuName) -> Advice {
         OwnCommand::Start(domu).as_fix_if(msg!("{} should run", domu))

@@ -8,6 +8,7 @@ use crate::core::inventory::describe_split_disks;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::words::stored_note::StoredNote;
 use crate::msg;
 use serde::Serialize;
 
@@ -165,7 +166,9 @@ impl Domu<'_> {
     /// Why the gate on a host would refuse to start the domU in a `failover ALL`.
     pub(super) fn failover_refusal(&self, host: &HostName) -> Option<Note> {
         let inventory = self.inventory_for_failover(host)?;
-        Some(inventory.failover_refusals.get(&self.name)?.to_note())
+        let own = inventory.failover_refusals.get(&self.name);
+        own.map(StoredNote::to_note)
+            .or_else(|| self.objection_by_notes_of_others(host))
     }
 }
 
