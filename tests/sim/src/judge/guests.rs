@@ -34,8 +34,9 @@ pub enum Wish {
 
 /// How a failover says that the data of a certain guest or disk is old, or may be. Its routine
 /// warnings, which it gives whatever the data is, are not among them.
-const WARNINGS_OF_OLD_DATA: [&str; 4] = [
+const WARNINGS_OF_OLD_DATA: [&str; 5] = [
     "older than on",
+    "cannot tell whether its data is from before a failover",
     "has the old data of",
     "They will be lost, unless",
     "Only what was written there",
