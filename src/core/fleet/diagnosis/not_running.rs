@@ -202,29 +202,14 @@ impl<'a> Domu<'a> {
         own.or_else(|| self.objection_by_notes_of_others(host))
     }
 
-    /// What the gate of a host will object once it has asked the others: one of them has lost its
-    /// notes, or knows that the data which both have is old.
+    /// What the gate of a host will object once it has asked the others.
     pub(in crate::core::fleet) fn objection_by_notes_of_others(
         &self,
         host: &HostName,
     ) -> Option<Note> {
-        let starter = self.on(host)?;
         let others = self.hosts.iter().filter(|on| on.host != host);
-        for there in others.filter_map(|on| on.snapshot) {
-            let is_in_sync =
-                |link: &DrbdLink<'_>| link.leads_to(&there.host) && link.is_up_to_date();
-            for old in &there.old_data {
-                let disk = starter.disk(&old.resource);
-                if disk.is_some_and(|it| it.links.iter().any(is_in_sync)) {
-                    let advice = Advice::failover_on_old_data(&self.name);
-                    return Some(Note::new(old.describe(), [advice]));
-                }
-            }
-            if let Some(note) = there.objection_by_lost_notes() {
-                return Some(note);
-            }
-        }
-        None
+        let mut snapshots = others.filter_map(|on| on.snapshot);
+        snapshots.find_map(|there| there.objection_by_lost_notes())
     }
 
     /// A host with a failed disk cannot see which of the others a verify has doubted.
