@@ -170,7 +170,7 @@ pub(super) fn left_open_by_silent_hosts(
 }
 
 /// Saves a note on this host for each of the doubts that is about old data.
-pub(super) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
+pub(crate) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
     for doubt in doubts {
         if let DiskDoubt::OldData(old) = doubt {
             domu_notes::save_reported_abandoned_data(system, domu, old);

@@ -34,6 +34,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet;
 use crate::host::context::Context;
+use crate::host::disk_doubts;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -146,6 +147,10 @@ fn attempt_failover(
         && !job.accepts_old_data
         && let Some(doubt) = old_data.first()
     {
+        // The next plan then knows it too, even if those hosts no longer answer.
+        if !job.is_dry_run {
+            disk_doubts::save_old_data_notes(system, domu, &old_data);
+        }
         let by_name = OwnCommand::failover(domu).as_fix_if(msg!("its last writes may be lost"));
         let refusal = FailoverRefusal::NotPermitted(Note::new(doubt.describe(), [by_name]));
         return Err(refusal.failure(domu, &job.dead));
