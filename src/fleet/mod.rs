@@ -21,7 +21,9 @@ pub(crate) use dependents::{dependents, dependents_in};
 pub(crate) use elsewhere::{
     advice_at_home, advice_through_home, other_host_of_domu, pass_command, redirect_to_right_host,
 };
-pub(crate) use local::{LocalStatus, full_inventory, known_domus, unmanaged_domains};
+pub(crate) use local::{
+    LocalStatus, full_inventory, full_snapshot, known_domus, unmanaged_domains,
+};
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{
     KnownNames, check_except_option, check_host_name, domu_not_found, first_unknown_domu,

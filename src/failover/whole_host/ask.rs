@@ -8,13 +8,14 @@ use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, add_host, has_host};
+use crate::core::words::names::{HostName, add_host, has_host, unique};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Voucher, Work};
-use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
+use crate::fleet::{self, FleetRequest, WithoutKey, full_snapshot, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
+use crate::host::outdated_data::domus_with_lost_notes;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use std::slice;
@@ -40,6 +41,11 @@ pub(crate) fn inventory_for_failover(
     let mut here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
     // A domU whose start the gate would refuse must not be offered as one that can start here.
     own_inventory::add_failover_refusals(context.system, host_state, &mut here);
+    // Lost notes forbid a start on the other hosts too, and only a snapshot tells of them.
+    for domu in unique(domus_with_lost_notes(context.system, host_state)) {
+        here.snapshots
+            .extend(full_snapshot(context.system, host_state, &domu).ok());
+    }
     Ok(here)
 }
 

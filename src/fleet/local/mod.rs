@@ -186,7 +186,7 @@ impl LocalStatus {
 }
 
 /// Takes a full snapshot of a domU, with no other resources than those that this host finds for it.
-fn full_snapshot(
+pub(crate) fn full_snapshot(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
