@@ -83,13 +83,7 @@ pub(super) fn run(
     let lacks_declaration =
         !job.is_dry_run && !has_responder && !runner.declare_on(&to_declare, result);
 
-    output::report_parts_left_to_operator(
-        &runner,
-        &selection,
-        &starts.last_plan,
-        &to_declare,
-        result,
-    );
+    output::report_parts_left_to_operator(&runner, &selection, &starts, &to_declare, result);
     output::report_not_started(context, job, &selection, &starts, &on_old_data, result);
     // What a host has found in trying says more than the plan.
     result.merge(starts.result);

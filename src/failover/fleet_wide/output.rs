@@ -74,22 +74,34 @@ fn warn_of_writes_that_may_be_lost(context: Context<'_>, selection: &OrphanSelec
 pub(super) fn report_parts_left_to_operator(
     runner: &PartRunner<'_>,
     selection: &OrphanSelection<'_>,
-    plan: &RoomPlan,
+    starts: &Starts,
     to_declare: &[&HostName],
     result: &mut FailoverResult,
 ) {
+    let plan = &starts.last_plan;
     let shares = plan.shares();
+    let started = starts.result.started_domus();
+    let mut left_down = Vec::new();
+    // The cluster tries them again, unless they are excepted.
+    if !runner.job.is_unattended() {
+        left_down.extend(selection.orphans.down_domus());
+        left_down.retain(|domu| !started.contains(domu) && plan.host_of(domu).is_none());
+    }
     let mut hosts = unique(shares.keys().chain(to_declare).copied());
     hosts.retain(|host| !runner.can_command(host));
     for host in hosts {
-        // A plain `failover ALL` there starts all that it can, so the rest is excepted.
+        // A plain `failover ALL` there starts all that it can, and fails for what stays down. So
+        // both are excepted.
         let mut job = Job {
             work: Work::AllHere,
             ..runner.job.clone()
         };
         for domu in &selection.domus {
             let could_start = domu.hosts_that_would_start(selection.all_dead, job.accepts_old_data);
-            if could_start.contains(host) && plan.host_of(&domu.name) != Some(host) {
+            let is_for_another =
+                could_start.contains(host) && plan.host_of(&domu.name) != Some(host);
+            let is_known_there = domu.on(host).is_some_and(|there| there.has_config);
+            if is_for_another || (is_known_there && left_down.contains(&&domu.name)) {
                 job.except.push(domu.name.clone());
             }
         }
