@@ -331,6 +331,21 @@ fn the_gate_plays_the_packaged_program_when_the_builds_have_ended() {
 }
 
 #[test]
+fn the_promises_are_tried_on_the_packaged_program_if_there_is_one() {
+    for (debs, program) in [
+        ("sleep 1; mkdir -p \"$1/now\"", "/usr/bin/xen-drbd"),
+        ("exit 1", "/debug/xen-drbd"),
+    ] {
+        let scripts = [
+            ("tests/package/debs", debs),
+            ("tests/released/check", "echo \"tries $1\""),
+        ];
+        let ended = gate("gate-released", &scripts);
+        assert!(ended.row("tries ").ends_with(program), "{ended}");
+    }
+}
+
+#[test]
 fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
     let ended = gate(
         "gate-last",
