@@ -357,7 +357,7 @@ fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
             (".ci/oldest-rust", "sleep 1; touch linted"),
             (
                 "tests/real/run",
-                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 3900 ] && [ $REAL_END -lt 5120 ]",
+                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 3600 ] && [ $REAL_END -lt 5120 ]",
             ),
         ],
     );
