@@ -243,12 +243,6 @@ impl Driver for World {
         self.judge_harm()?;
         Ok(ran)
     }
-
-    fn pick(&mut self, hosts: &[Host]) -> Host {
-        hosts[0]
-    }
-
-    fn shuffle(&mut self, _: &mut [Host]) {}
 }
 
 fn has_a_disk(fleet: &Fleet, host: Host) -> bool {

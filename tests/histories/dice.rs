@@ -22,10 +22,6 @@ impl Dice {
         things[self.below(things.len())]
     }
 
-    pub fn any_of<T: Clone>(&mut self, things: &[T]) -> Option<T> {
-        things.get(self.below(things.len())).cloned()
-    }
-
     pub fn shuffle<T>(&mut self, things: &mut [T]) {
         for index in 1..things.len() {
             things.swap(index, self.below(index + 1));

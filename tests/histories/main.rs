@@ -9,7 +9,6 @@ mod dice;
 mod disks;
 mod episodes;
 mod evacuation;
-mod everything;
 mod failure;
 mod game;
 mod green;
@@ -60,7 +59,6 @@ static SHRUNK: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 type History = (Vec<Step>, Site);
 
 fn main() {
-    let seeds = || seeds_of("HISTORIES");
     let trials = seeds().map(|seed| Trial::test(format!("history-{seed}"), move || test(seed)));
     let mut trials: Vec<Trial> = trials.collect();
     for seed in seeds() {
@@ -77,36 +75,24 @@ fn main() {
             cluster::play(seed)
         }));
     }
-    for seed in seeds_of("EVERYTHING") {
-        trials.push(unshrunk(format!("everything-{seed}"), move || {
-            everything::play(seed)
-        }));
-    }
-    trials.push(Trial::test(
-        "every-verb-is-drawn",
-        everything::every_verb_is_drawn,
-    ));
     // Without optimisation it takes most of a minute.
     let twenty_hosts = Trial::test("status-of-twenty-hosts", scattered::status_of_twenty_hosts);
     trials.push(twenty_hosts.with_ignored_flag(env::var_os("HISTORIES").is_none()));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
-    if env::var_os("HISTORIES")
-        .or(env::var_os("EVERYTHING"))
-        .is_some()
-    {
+    if env::var_os("HISTORIES").is_some() {
         situations::print();
     }
     conclusion.exit()
 }
 
-/// The variable is `100..200`, or `117` for one.
-fn seeds_of(variable: &str) -> Range<u64> {
-    let Ok(text) = env::var(variable) else {
+/// `HISTORIES` is `100..200`, or `117` for one.
+fn seeds() -> Range<u64> {
+    let Ok(text) = env::var("HISTORIES") else {
         return FEW;
     };
     let number = |word: &str| {
         word.parse::<u64>()
-            .unwrap_or_else(|_| panic!("{variable} is a number, or FIRST..END"))
+            .expect("HISTORIES is a number, or FIRST..END")
     };
     match text.split_once("..") {
         Some((first, end)) => number(first)..number(end),

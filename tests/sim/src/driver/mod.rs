@@ -26,8 +26,4 @@ pub trait Driver {
     fn run(&mut self, host: &str, command: &str) -> Result<Ran, Ended>;
     /// Keeps a breach, so that the test can go on and one fault does not hide another.
     fn note(&mut self, verdict: Result<(), Breach>);
-    /// Chooses where any host would do.
-    fn pick(&mut self, hosts: &[Host]) -> Host;
-    /// Chooses where any order would do.
-    fn shuffle(&mut self, hosts: &mut [Host]);
 }

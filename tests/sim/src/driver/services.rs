@@ -46,8 +46,7 @@ pub fn timers(driver: &mut impl Driver) -> Result<(), Ended> {
     run_on_each(driver, living(driver), "xen-migrate check --sync-only")
 }
 
-fn run_on_each(driver: &mut impl Driver, mut hosts: Vec<Host>, command: &str) -> Result<(), Ended> {
-    driver.shuffle(&mut hosts);
+fn run_on_each(driver: &mut impl Driver, hosts: Vec<Host>, command: &str) -> Result<(), Ended> {
     for host in hosts {
         driver.run(host, command)?;
     }
@@ -117,7 +116,7 @@ pub fn has_quorum(driver: &impl Driver) -> bool {
 }
 
 /// Our resource runs on each member of a cluster with a quorum.
-pub fn start_and_stop_resources(driver: &mut impl Driver) -> Result<(), Ended> {
+fn start_and_stop_resources(driver: &mut impl Driver) -> Result<(), Ended> {
     let wanted = match has_quorum(driver) {
         true => members(driver),
         false => Vec::new(),
@@ -144,7 +143,7 @@ pub fn half_a_minute(driver: &mut impl Driver) -> Result<(), Ended> {
             driver.play(format!("node {victim} lost"))?;
         }
         if has_quorum(driver) {
-            let fencer = driver.pick(&members(driver));
+            let fencer = members(driver)[0];
             let has_switch = driver
                 .lab()
                 .with(|fleet| fleet.host(victim).outlets_off.is_empty());

@@ -143,15 +143,15 @@ pub fn holders<'a>(fleet: &'a Fleet, guest: &str) -> BTreeSet<&'a str> {
     resources.into_iter().flat_map(hosts_of).collect()
 }
 
-/// This host, and those that its files lead to from peer to peer, by way of hosts that `count`.
-fn linked_hosts<'a>(fleet: &'a Fleet, host: &'a str, count: impl Fn(&str) -> bool) -> Vec<&'a str> {
+/// This host, and those that its files lead to from peer to peer, by way of hosts that it can ask.
+fn linked_hosts<'a>(fleet: &'a Fleet, host: &'a str) -> Vec<&'a str> {
     let mut hosts = vec![host];
     let mut next = 0;
     while let Some(&known) = hosts.get(next) {
         next += 1;
         for resource in fleet.resources.iter().filter(|it| it.is_in_file_of(known)) {
             for peer in resource.hosts_in_file_of(known) {
-                if !hosts.contains(&peer.as_str()) && count(peer) {
+                if !hosts.contains(&peer.as_str()) && can_ask(fleet, host, peer) {
                     hosts.push(peer);
                 }
             }
@@ -160,14 +160,9 @@ fn linked_hosts<'a>(fleet: &'a Fleet, host: &'a str, count: impl Fn(&str) -> boo
     hosts
 }
 
-pub fn is_in_fleet_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
-    let hosts = linked_hosts(fleet, host, |_| true);
-    holders(fleet, guest).iter().any(|it| hosts.contains(it))
-}
-
 /// Whether a host has a disk of the guest, or finds a host with one by asking from peer to peer.
 pub fn can_know_of(fleet: &Fleet, host: &str, guest: &str) -> bool {
-    let mut asked = linked_hosts(fleet, host, |peer| can_ask(fleet, host, peer));
+    let mut asked = linked_hosts(fleet, host);
     if has_unasked_primary(fleet, guest, &asked) {
         return false;
     }
@@ -274,19 +269,6 @@ pub fn keeper<'a>(fleet: &'a Fleet, guest: &str) -> Option<&'a str> {
         (last_write, is_paused_here, home == Some(host))
     });
     runs_on(fleet, guest).or(newest)
-}
-
-/// Each disk of the guest is on another host too, which has its last write.
-pub fn is_mirrored(fleet: &Fleet, guest: &str) -> bool {
-    resources_of(fleet, guest).into_iter().all(|resource| {
-        let mut hosts = hosts_of(resource);
-        hosts.retain(|host| !resource.on[*host].client);
-        let has_last_write = |host: &&str| {
-            let beat = resource.on[*host].data[0].get(guest);
-            beat >= fleet.acknowledged.get(guest)
-        };
-        hosts.len() > 1 && hosts.iter().all(has_last_write)
-    })
 }
 
 /// Two guests write to one disk on DRBD.
