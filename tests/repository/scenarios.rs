@@ -1,5 +1,4 @@
-//! Finds `expect silent` and `expect unlogged` lines that cannot fail, as after a message was
-//! reworded.
+//! Finds `expect` lines that cannot fail, as after a message was reworded, or that excuse too much.
 
 use crate::architecture::{code_lines, sources, tests_cut};
 use crate::french::sentences;
@@ -36,6 +35,24 @@ fn only_names_numbers_and_paths_are_exempt() {
         ["come to rest", "on", "rm"]
     );
     assert!(!is_input("come to rest", scenario));
+}
+
+/// The short form would also hide every other piece of advice that breaks the rule.
+#[test]
+fn an_excuse_names_its_advice() {
+    let mut wrong = String::new();
+    for (path, scenario) in scenarios() {
+        for line in scenario.lines() {
+            let Some(excuse) = line.strip_prefix("expect breach ") else {
+                continue;
+            };
+            let (head, _why) = excuse.split_once(": ").unwrap_or_default();
+            if !head.contains(" by `") && !matches!(head, "MissingAlarm" | "FalseAlarm") {
+                wrong += &format!("\n{}: {line}", path.display());
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "these name no advice:{wrong}");
 }
 
 fn scenarios() -> Vec<(PathBuf, String)> {

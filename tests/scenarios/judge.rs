@@ -13,11 +13,20 @@ const FAILOVER: &str = "xen-migrate failover web --reason burnt";
 type Test = fn() -> Result<(), Failed>;
 
 pub fn trials() -> Vec<Trial> {
-    let tests: [(&str, Test); 11] = [
+    let tests: [(&str, Test); 14] = [
         (
             "routine-warning-is-no-consent",
             routine_warning_is_no_consent,
         ),
+        (
+            "failover-of-a-host-is-no-consent",
+            failover_of_a_host_is_no_consent,
+        ),
+        (
+            "yes-covers-what-was-called-old",
+            yes_covers_what_was_called_old,
+        ),
+        ("excuse-covers-one-advice", excuse_covers_one_advice),
         ("writes-behind-a-cut-link", writes_behind_a_cut_link),
         ("exit-1-is-no-success", exit_1_is_no_success),
         ("exit-6-is-no-success", exit_6_is_no_success),
@@ -80,6 +89,69 @@ fn routine_warning_is_no_consent() -> Result<(), Failed> {
     let breach = hosts.lab.with(harm::judge).err().ok_or("no objection")?;
     assert!(breach.what.starts_with("StaleData"), "{}", breach.what);
     assert!(!hosts.lab.fleet().guests["web"].may_fork);
+    Ok(())
+}
+
+/// Beside a failed disk, it always says what would be lost.
+fn failover_of_a_host_is_no_consent() -> Result<(), Failed> {
+    let lines = [
+        SYNC,
+        "fail disk dom0-alpha web",
+        "pass 30s",
+        "dom0-alpha$ xl destroy web",
+        "pass 30s",
+    ];
+    let mut hosts = hosts_after("auto dom0-alpha web", &lines)?;
+    let ran = hosts.run(
+        "dom0-beta",
+        "xen-migrate failover dom0-alpha --reason disk --yes",
+    );
+    assert!(ran.err.contains("Only what was written"), "{}", ran.err);
+    assert!(!hosts.lab.fleet().guests["web"].may_start_on_old_data);
+    Ok(())
+}
+
+fn yes_covers_what_was_called_old() -> Result<(), Failed> {
+    let mail = "resource mail 5 dom0-alpha,dom0-beta\n\
+        domu mail 256 dom0-alpha,dom0-beta drbd:mail,xvda,w\n\
+        starts dom0-alpha mail\n\
+        table dom0-alpha: mail dom0-beta";
+    let lines = [
+        SYNC,
+        "pass 30s",
+        "power off dom0-alpha",
+        "pass 60s",
+        "dom0-beta$ drbdadm outdate mail",
+    ];
+    let mut hosts = hosts_after(mail, &lines)?;
+    let ran = hosts.run_and_agree(
+        "dom0-beta",
+        "xen-migrate failover dom0-alpha --reason burnt",
+    );
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    let guests = hosts.lab.fleet().guests;
+    assert!(guests["mail"].may_start_on_old_data, "{}", ran.err);
+    assert!(!guests["web"].may_start_on_old_data, "{}", ran.err);
+    Ok(())
+}
+
+fn excuse_covers_one_advice() -> Result<(), Failed> {
+    let two_that_fail = "dom0-alpha$ echo 'Fix: xl pause one'\n\
+        dom0-alpha$ echo 'Fix: xl pause two'\n";
+    let broken = |excuses: &[&str]| {
+        let mut script = two_that_fail.to_string();
+        for excuse in excuses {
+            script += &format!("expect breach FailedAdvice{excuse}: it is made up\n");
+        }
+        script::play(PAIR, &script).map(|played| played.broken)
+    };
+    let (one, two) = (" by `xl pause one`", " by `xl pause two`");
+    let left = broken(&[one])?;
+    assert!(left.len() == 1 && left[0].contains(two), "{left:?}");
+    assert!(broken(&[one, two])?.is_empty());
+    let left = broken(&[one, two, " by `xl pause three`"])?;
+    assert!(left.len() == 1 && left[0].ends_with("has held"), "{left:?}");
+    assert!(broken(&[""])?.is_empty(), "the short form");
     Ok(())
 }
 

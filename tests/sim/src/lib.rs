@@ -274,6 +274,7 @@ impl Lab {
             .with_language(Rc::clone(&self.language.borrow()))
             .with_input(input.as_bytes());
         let seemingly_newest = self.with(|f| f.seemingly_newest(&command));
+        let would_agree = self.answer.get() == Some(true);
         let ended = self.catch_kill(pid, || self.exec(&system, words, &environment));
         let (out, err) = system.take_output();
         drop(system);
@@ -306,7 +307,8 @@ impl Lab {
             err,
             events,
         };
-        self.with(|f| f.note_command(&ran, &seemingly_newest));
+        let has_agreed = would_agree && !self.has_answer();
+        self.with(|f| f.note_command(&ran, &seemingly_newest, has_agreed));
         ran
     }
 

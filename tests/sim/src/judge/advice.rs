@@ -58,6 +58,11 @@ impl Advice {
         format!("tests/sim/src/judge/conditions.rs lacks `{}`", self.head())
     }
 
+    fn command_line(&self) -> String {
+        let commands = self.commands.iter().map(|(_, command)| command.as_str());
+        Vec::from_iter(commands).join("; ")
+    }
+
     fn head(&self) -> String {
         let condition = self.condition.as_ref();
         condition.map_or("Fix".to_string(), |it| format!("If {it}"))
@@ -71,6 +76,7 @@ pub fn conditions_are_known(lab: &Lab, ran: &Ran) -> Result<(), Breach> {
         if !is_sentence && lab.with(|fleet| advice.answer_of_table(fleet)).is_none() {
             return Err(Breach {
                 rule: Rule::UnknownCondition,
+                advice: Some(advice.command_line()),
                 what: advice.lacks_answer(),
                 lines: Vec::new(),
                 evidence: vec![ran.clone()],
@@ -212,9 +218,16 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     if copy.lab.with(|fleet| must_wait(fleet)) {
         return Ok(());
     }
+    works_without_harm(&mut copy, ran, advice).map_err(|breach| Breach {
+        advice: Some(advice.command_line()),
+        ..breach
+    })
+}
+
+fn works_without_harm(copy: &mut Recording, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     // What was found before is no fault of the advice.
     let is_harmed_already = copy.lab.with(harm::judge).is_err();
-    try_advice(&mut copy, advice, &mut vec![ran.clone()])?;
+    try_advice(copy, advice, &mut vec![ran.clone()])?;
     match copy.lab.with(harm::judge) {
         Err(harm) if !is_harmed_already => {
             let what = format!("{}, after `{}`", harm.what, advice.head());

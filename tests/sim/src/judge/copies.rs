@@ -15,6 +15,7 @@ pub fn judge(lab: &Lab, ran: &Ran) -> Result<(), Breach> {
         if let Some(what) = lab.with(|fleet| loss(fleet, host, volume)) {
             return Err(Breach {
                 rule: Rule::LostCopy,
+                advice: Some(command.clone()),
                 what,
                 lines: vec![format!("expect silent {command}")],
                 evidence: vec![ran.clone()],

@@ -32,8 +32,8 @@ pub enum Wish {
     Unclear,
 }
 
-/// How a failover says that the data of a certain guest or disk is old, or may be. Its routine
-/// warnings, which it gives whatever the data is, are not among them.
+/// How a failover by name says that the data of its guest is old, or may be. Its routine warnings,
+/// which it gives whatever the data is, are not among them.
 const WARNINGS_OF_OLD_DATA: [&str; 5] = [
     "older than on",
     "cannot tell whether its data is from before a failover",
@@ -144,7 +144,8 @@ impl Fleet {
         truth::is_on(self, host) && is_taken_here && has_gone_on
     }
 
-    pub(crate) fn note_command(&mut self, ran: &Ran, before: &SeeminglyNewest) {
+    /// `has_agreed`: the command has asked a question, and the answer was yes.
+    pub(crate) fn note_command(&mut self, ran: &Ran, before: &SeeminglyNewest, has_agreed: bool) {
         // The guest's writes show only its first start on a disk.
         for (name, guest) in self.guests.clone() {
             let is_start = ran.command == format!("xen-migrate start {name}")
@@ -184,8 +185,8 @@ impl Fleet {
         let said = format!("{} {}", ran.err, ran.out);
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
         let is_failover = is_failover(verb);
-        let mut warnings = Vec::from_iter(said.split("WARNING: "));
-        warnings.retain(|it| WARNINGS_OF_OLD_DATA.iter().any(|words| it.contains(words)));
+        let has_warned = WARNINGS_OF_OLD_DATA.iter().any(|it| said.contains(it));
+        let called_old = guests_called_old(&said);
 
         let is_for_all = arguments.first().is_some_and(|first| {
             let is_host = self.resolve(first).is_some() && !self.guests.contains_key(*first);
@@ -208,14 +209,13 @@ impl Fleet {
                 _ if is_start && guest.wish == Wish::Off => Wish::Unclear,
                 _ => guest.wish,
             };
-            let is_meant_by = |text: &str| {
-                is_named
-                    || text.contains(&name)
-                    || guest.resources.iter().any(|it| text.contains(it))
-            };
-            let is_warned = is_failover && warnings.iter().any(|it| is_meant_by(it));
-            let is_accepted = arguments.contains(&"--accept-old-data") || could_not_know;
-            if is_warned || is_accepted && is_meant_by(&said) {
+            let is_mentioned = is_named
+                || said.contains(&name)
+                || guest.resources.iter().any(|it| said.contains(it));
+            let is_accepted = is_failover && is_named && has_warned
+                || has_agreed && called_old.contains(&name.as_str())
+                || is_mentioned && arguments.contains(&"--accept-old-data");
+            if is_accepted || is_mentioned && could_not_know {
                 guest.may_start_on_old_data = true;
                 guest.may_fork = true;
             }
@@ -226,6 +226,25 @@ impl Fleet {
             _ => false,
         };
     }
+}
+
+/// The guests in each `WARNING: the data may be older than on HOSTS: GUEST, GUEST`, which comes
+/// before the question of a host's failover.
+fn guests_called_old(said: &str) -> Vec<&str> {
+    let mut guests = Vec::new();
+    for warning in said
+        .split("WARNING: the data may be older than on ")
+        .skip(1)
+    {
+        let (_hosts, rest) = warning.split_once(": ").unwrap_or_default();
+        for word in rest.split(' ') {
+            guests.push(word.trim_end_matches(','));
+            if !word.ends_with(',') {
+                break;
+            }
+        }
+    }
+    guests
 }
 
 fn is_failover(verb: &str) -> bool {

@@ -22,6 +22,7 @@ pub fn judge(fleet: &mut Fleet) -> Result<BTreeSet<Kind>, Breach> {
         let text = finding.text.split(" ends at beat").next();
         return Err(Breach {
             rule: Rule::Harm,
+            advice: None,
             what: format!("{:?}: {}", finding.kind, text.unwrap_or_default()),
             lines: Vec::new(),
             evidence: Vec::new(),

@@ -5,8 +5,8 @@
 //! * [`advice`]: a `Fix:` works. Other advice works, or is refused as [`refusals`] demands.
 //! * [`copies`]: no advised `lvremove` costs the last whole or the newest copy of a disk.
 //!
-//! The fourth rule, that any host may die after OK, needs Pacemaker's part, which the histories
-//! play. Commands are tried on a copy of the hosts, so judging changes nothing.
+//! The fourth rule, that any host may die after OK, needs Pacemaker's part, which the table
+//! and the histories play. Commands are tried on a copy of the hosts, so judging changes nothing.
 
 pub mod advice;
 pub mod alarms;
@@ -41,6 +41,8 @@ pub enum Rule {
 #[derive(Debug, Clone)]
 pub struct Breach {
     pub rule: Rule,
+    /// The commands of the advice that breaks it, if it is a rule for advice.
+    pub advice: Option<String>,
     /// One line.
     pub what: String,
     /// The lines of a scenario that show it.
@@ -108,6 +110,7 @@ impl Recording {
     fn breach(&self, rule: Rule, what: String, expectation: &str, evidence: &[&Ran]) -> Breach {
         Breach {
             rule,
+            advice: None,
             what,
             lines: [&self.lines[..], &[expectation.to_string()]].concat(),
             evidence: evidence.iter().copied().cloned().collect(),

@@ -1,5 +1,6 @@
 //! The lines that begin with `expect`.
 
+use super::judged::Excuse;
 use super::{Player, STATE_FILE};
 
 impl Player {
@@ -98,9 +99,8 @@ impl Player {
                     .any(|f| format!("{:?}", f.kind) == *kind);
                 (!found).then(|| "it was not found".to_string())
             }
-            ["breach", rule, _, ..] => {
-                let rule = rule.strip_suffix(':').ok_or("`RULE: WHY` is expected")?;
-                self.expected_breaches.insert(rule.to_string());
+            ["breach", rest @ ..] => {
+                self.excuses.push(Excuse::parse(&rest.join(" "))?);
                 None
             }
             _ => return Err("not an expectation".to_string()),

@@ -1,8 +1,8 @@
-//! The rules of the judge, which hold in every scenario that has no `expect breach` for them.
+//! The rules of the judge, which hold in every scenario, except where an `expect breach` says so.
 
 use super::Player;
 use crate::judge::advice::{self, Advice};
-use crate::judge::{Recording, alarms, copies};
+use crate::judge::{Breach, Recording, alarms, copies};
 use crate::{Lab, Ran};
 
 /// The advice of a command, and the hosts as they were then.
@@ -10,6 +10,44 @@ pub(super) struct LastAdvice {
     lab: Lab,
     ran: Ran,
     all: Vec<Advice>,
+}
+
+/// An `expect breach`.
+pub(super) struct Excuse {
+    rule: String,
+    /// The commands of the one piece of advice that may break the rule. Without them, anything may.
+    advice: Option<String>,
+}
+
+impl Excuse {
+    /// ``RULE by `COMMANDS`: WHY``, or `RULE: WHY`.
+    pub(super) fn parse(text: &str) -> Result<Excuse, String> {
+        let (rule, advice) = if let Some((head, _why)) = text.split_once("`: ")
+            && let Some((rule, commands)) = head.split_once(" by `")
+        {
+            (rule, Some(commands.to_string()))
+        } else {
+            let (rule, _why) = text.split_once(": ").unwrap_or_default();
+            (rule, None)
+        };
+        if rule.is_empty() || rule.contains(' ') {
+            return Err("RULE by `COMMANDS`: WHY is expected, or RULE: WHY".to_string());
+        }
+        let rule = rule.to_string();
+        Ok(Excuse { rule, advice })
+    }
+
+    fn covers(&self, breach: &Breach) -> bool {
+        self.rule == format!("{:?}", breach.rule)
+            && (self.advice.is_none() || self.advice == breach.advice)
+    }
+}
+
+fn rule_and_advice(rule: &str, advice: Option<&str>) -> String {
+    match advice {
+        Some(commands) => format!("{rule} by `{commands}`"),
+        None => rule.to_string(),
+    }
 }
 
 impl Player {
@@ -56,22 +94,23 @@ impl Player {
             self.breaches.extend(verdicts.filter_map(Result::err));
         }
         self.breaches.extend(alarms::judge(&self.lab).err());
-        let mut unseen = self.expected_breaches.clone();
         for breach in &self.breaches {
-            let rule = format!("{:?}", breach.rule);
-            unseen.remove(&rule);
-            if self.expected_breaches.contains(&rule) {
+            if self.excuses.iter().any(|excuse| excuse.covers(breach)) {
                 continue;
             }
+            let rule = rule_and_advice(&format!("{:?}", breach.rule), breach.advice.as_deref());
             let mut text = format!("{rule}: {}", breach.what);
             for ran in &breach.evidence {
                 text += &format!("\n{}$ {}\n{}{}", ran.host, ran.command, ran.err, ran.out);
             }
             self.broken.push(text);
         }
-        for rule in unseen {
-            self.broken
-                .push(format!("expect breach {rule}: that rule has held"));
+        for excuse in &self.excuses {
+            if !self.breaches.iter().any(|breach| excuse.covers(breach)) {
+                let rule = rule_and_advice(&excuse.rule, excuse.advice.as_deref());
+                self.broken
+                    .push(format!("expect breach {rule}: that rule has held"));
+            }
         }
     }
 }

@@ -87,7 +87,7 @@ pub struct Player {
     last_advice: Option<LastAdvice>,
     fixes: Vec<LastAdvice>,
     breaches: Vec<Breach>,
-    expected_breaches: BTreeSet<String>,
+    excuses: Vec<judged::Excuse>,
 }
 
 impl Player {
@@ -107,7 +107,7 @@ impl Player {
             last_advice: None,
             fixes: Vec::new(),
             breaches: Vec::new(),
-            expected_breaches: BTreeSet::new(),
+            excuses: Vec::new(),
         })
     }
 
