@@ -17,6 +17,7 @@
     reason = "the scripts are run as an operator runs them"
 )]
 
+mod ci;
 mod verdict;
 
 use sim::script;

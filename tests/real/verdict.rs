@@ -1,5 +1,4 @@
-//! What `tests/real/run` and `.ci/run` make of stories that held, did not hold, did not end or were never begun. Never a success without
-//! having run.
+//! What `tests/real/run` makes of stories that held, did not hold, did not end or were never begun. Never a success without having run.
 //!
 //! The scripts are those of the checkout. What would boot two Dom0s is replaced by a few lines of shell, and the stories by smaller ones.
 
@@ -15,17 +14,15 @@ struct Run {
 }
 
 /// What a script ended with and said.
-struct Ended {
-    code: Option<i32>,
-    out: String,
-    err: String,
+pub struct Ended {
+    pub code: Option<i32>,
+    pub out: String,
+    pub err: String,
 }
 
 const HOLDS: &str = "true\n";
 const FAILS: &str = "fail 'it is not as it says'\n";
 const NEVER_ENDS: &str = "while :; do sleep 1; done\n";
-/// From now on every limit of the run is over.
-const TIME_PASSES: &str = "touch \"$RUN/over\"\n";
 
 #[test]
 fn success_is_that_every_chosen_story_was_played_and_held() {
@@ -61,61 +58,6 @@ fn a_story_that_does_not_end_has_failed() {
     assert_eq!(ended.code, Some(1), "{ended}");
     assert!(ended.row("01-story").contains("TIME UP"), "{ended}");
     assert!(ended.err.contains("did not hold: 01-story"), "{ended}");
-}
-
-#[test]
-fn what_was_begun_when_everything_ends_has_failed_and_the_rest_was_not_played() {
-    let mut run = Run::new(
-        "end",
-        &[&format!("{TIME_PASSES}{NEVER_ENDS}"), HOLDS, HOLDS],
-    );
-    run.limits.push(("REAL_END", "1"));
-    run.write("pair.sh", &format!("{PAIR}{WHEN_IT_PASSES}"));
-    let ended = run.play(&[]);
-    assert_eq!(ended.code, Some(1), "{ended}");
-    assert!(
-        ended.row("01-story").contains("TIME UP") && ended.row("02-story").contains("NO TIME"),
-        "{ended}"
-    );
-    assert!(
-        ended
-            .err
-            .contains("not played, for want of time: 02-story, 03-story"),
-        "{ended}"
-    );
-    assert!(ended.err.contains("did not hold: 01-story"), "{ended}");
-}
-
-#[test]
-fn what_was_not_begun_is_named_and_is_no_success() {
-    let mut run = Run::new("late", &[TIME_PASSES, HOLDS, HOLDS]);
-    run.limits.push(("REAL_TIME", "1"));
-    run.write("pair.sh", &format!("{PAIR}{WHEN_IT_PASSES}"));
-    let ended = run.play(&[]);
-    assert_eq!(ended.code, Some(78), "{ended}");
-    assert!(
-        ended
-            .err
-            .contains("not played, for want of time: 02-story, 03-story"),
-        "{ended}"
-    );
-    assert!(
-        ended.row("01-story").contains("held") && ended.row("03-story").contains("NO TIME"),
-        "{ended}"
-    );
-    // A failure is a failure, whatever was not played.
-    let run = Run {
-        folder: run.folder,
-        limits: run.limits,
-    };
-    run.write("stories/01-story.sh", &format!("{TIME_PASSES}{FAILS}"));
-    fs::remove_file(run.folder.with_extension("cache").join("pair/over")).expect("the last run's");
-    let ended = run.play(&[]);
-    assert_eq!(ended.code, Some(1), "{ended}");
-    assert!(
-        ended.err.contains("did not hold: 01-story") && ended.err.contains("02-story, 03-story"),
-        "{ended}"
-    );
 }
 
 #[test]
@@ -170,41 +112,6 @@ fn the_ledger_finds_lost_writes_and_a_domu_that_ran_twice() {
     }
 }
 
-/// On a slow machine it would be begun only to be ended, and that would be a failure.
-#[test]
-fn what_would_not_come_to_its_end_is_not_begun() {
-    let mut run = Run::new("room", &[HOLDS]);
-    run.limits.push(("REAL_END", "1000000"));
-    run.write(
-        "pair.sh",
-        &format!("{PAIR}SECONDS=500000\nlongest=400000\n"),
-    );
-    let ended = run.play(&[]);
-    assert_eq!(ended.code, Some(78), "{ended}");
-    assert!(
-        ended.err.contains("not played, for want of time: 01-story"),
-        "{ended}"
-    );
-    run.write(
-        "pair.sh",
-        &format!("{PAIR}SECONDS=500000\nlongest=200000\n"),
-    );
-    assert_eq!(run.play(&[]).code, Some(0));
-}
-
-#[test]
-fn with_no_time_at_all_nothing_is_played_and_that_is_no_success() {
-    let mut run = Run::new("none", &[HOLDS]);
-    run.limits.push(("REAL_TIME", "1000000"));
-    run.write("pair.sh", &format!("{PAIR}SECONDS=2000000\n"));
-    let ended = run.play(&[]);
-    assert_eq!(ended.code, Some(78), "{ended}");
-    assert!(
-        ended.err.contains("not played, for want of time: 01-story"),
-        "{ended}"
-    );
-}
-
 /// Only some stories are played on simulated hosts as well; without one of them there is nothing that could differ.
 #[test]
 fn what_was_said_is_compared_where_there_is_something_to_compare() {
@@ -254,180 +161,6 @@ fn without_a_pair_no_story_has_held() {
     assert_eq!(run.play(&[]).code, Some(77));
     run.write("pair.sh", "start_pair() { return 9; }\n");
     assert_eq!(run.play(&[]).code, Some(1));
-}
-
-/// The verdict of `.ci/run`: what the stories came to stands in its last line, by name and with the reason.
-#[test]
-fn the_gate_says_what_was_not_played_and_why() {
-    for (stories, code, last) in [
-        ("exit 0", 0, "== all is well"),
-        (
-            "echo 'tests/real: cannot run: 3572 MiB of free memory are needed, and there are 900' >&2; exit 77",
-            0,
-            "== what ran is well; SKIPPED: real (all of them, cannot run: 3572 MiB of free memory are needed, and there are 900)",
-        ),
-        (
-            "echo 'tests/real: not played, for want of time: 12-lost, 05-no' >&2; exit 78",
-            0,
-            "== what ran is well; SKIPPED: real (not played, for want of time: 12-lost, 05-no)",
-        ),
-        (
-            "echo 'tests/real: not played, for want of time: 05-no' >&2; echo 'tests/real: did not hold: 12-lost' >&2; exit 1",
-            1,
-            "== FAILED: real (not played, for want of time: 05-no; did not hold: 12-lost)",
-        ),
-        ("exit 124", 1, "== FAILED: real (not finished in time)"),
-        ("exit 3", 1, "== FAILED: real (see above)"),
-    ] {
-        let ended = gate("gate", &[("tests/real/run", stories)]);
-        assert_eq!(ended.code, Some(code), "{ended}");
-        assert_eq!(ended.out.trim_end().lines().last(), Some(last), "{ended}");
-    }
-}
-
-#[test]
-fn in_ci_a_guest_must_have_migrated_on_real_xen() {
-    let late = |stories| {
-        format!("echo 'tests/real: not played, for want of time: {stories}' >&2; exit 78")
-    };
-    for (stories, time, code) in [
-        (late("43-dead"), "5400", 0),
-        (late("38-article, 43-dead"), "5400", 1),
-        ("exit 77".to_string(), "5400", 1),
-        // With little time the first story is still played, and with none that is a failure.
-        ("[ \"$1 $REAL_TIME\" = '38 0' ]".to_string(), "1600", 0),
-        ("exit 0".to_string(), "400", 1),
-    ] {
-        let variables = [("CI", "true"), ("CI_TIME", time)];
-        let ended = gate_with("gate-ci", &[("tests/real/run", &stories)], &variables);
-        assert_eq!(ended.code, Some(code), "{ended}");
-    }
-}
-
-#[test]
-fn the_gate_plays_the_packaged_program_when_the_builds_have_ended() {
-    let ended = gate(
-        "gate-order",
-        &[
-            (
-                "tests/package/debs",
-                "sleep 1; mkdir -p \"$1/now\"; touch built",
-            ),
-            (
-                "tests/real/run",
-                "[ -e built ] && echo \"plays $XEN_DRBD_BINARY\"",
-            ),
-        ],
-    );
-    assert_eq!(ended.code, Some(0), "{ended}");
-    assert!(
-        ended.row("plays ").ends_with("/usr/bin/xen-drbd"),
-        "{ended}"
-    );
-    let (_, table) = ended.out.split_once("BEGAN").expect("a table of times");
-    for step in ["tests", "real", "walks", "selftest", "in all"] {
-        assert!(table.contains(&format!("  {step}")), "{ended}");
-    }
-}
-
-#[test]
-fn the_promises_are_tried_on_the_packaged_program_if_there_is_one() {
-    for (debs, program) in [
-        ("sleep 1; mkdir -p \"$1/now\"", "/usr/bin/xen-drbd"),
-        ("exit 1", "/debug/xen-drbd"),
-    ] {
-        let scripts = [
-            ("tests/package/debs", debs),
-            ("tests/released/check", "echo \"tries $1\""),
-        ];
-        let ended = gate("gate-released", &scripts);
-        assert!(ended.row("tries ").ends_with(program), "{ended}");
-    }
-}
-
-#[test]
-fn the_stories_get_only_the_time_that_all_other_steps_have_left() {
-    let ended = gate(
-        "gate-last",
-        &[
-            (
-                "bin/cargo",
-                "case \"$*\" in *'--test walks -- '* | *'--test walks --') sleep 1; touch walked ;; esac",
-            ),
-            (".ci/oldest-rust", "sleep 1; touch linted"),
-            (
-                "tests/real/run",
-                "[ -e walked ] && [ -e linted ] && [ $REAL_TIME -lt 3600 ] && [ $REAL_END -lt 5120 ]",
-            ),
-        ],
-    );
-    assert_eq!(ended.out.lines().last(), Some("== all is well"), "{ended}");
-}
-
-#[test]
-fn the_gate_names_what_has_failed_in_the_background() {
-    let ended = gate(
-        "gate-background",
-        &[
-            ("tests/package/debs", "exit 1"),
-            (
-                "bin/cargo",
-                "case \"$*\" in *'--test walks -- '* | *'--test walks --') exit 101 ;; esac",
-            ),
-        ],
-    );
-    assert_eq!(ended.code, Some(1), "{ended}");
-    assert_eq!(
-        ended.out.lines().last(),
-        Some("== FAILED: package-build walks; SKIPPED: package (it was not built)"),
-        "{ended}"
-    );
-}
-
-/// Runs `.ci/run` where all that it calls succeeds, except for these scripts.
-fn gate(name: &str, scripts: &[(&str, &str)]) -> Ended {
-    gate_with(name, scripts, &[])
-}
-
-fn gate_with(name: &str, scripts: &[(&str, &str)], variables: &[(&str, &str)]) -> Ended {
-    let folder = new_folder(name);
-    let script = |path: &str, text: &str| put(&folder, path, &format!("#!/bin/sh\n{text}\n"));
-    put(&folder, ".ci/run", &read("../../.ci/run"));
-    for path in [
-        ".ci/install-from-git",
-        ".ci/lint-scripts",
-        ".ci/oldest-rust",
-        ".ci/selftest-if-changed",
-        "tests/pacemaker/run",
-        "tests/package/run",
-        "tests/real/down",
-        "tests/real/images",
-        "tests/real/run",
-        "tests/released/check",
-        // With a stand-in for apt-get, nothing is installed on this machine.
-        "bin/apt-get",
-        "bin/cargo",
-        "bin/dpkg-deb",
-        "bin/git",
-        "bin/promtool",
-        "bin/python3",
-        "bin/shellcheck",
-    ] {
-        script(path, "");
-    }
-    script("tests/package/debs", "mkdir -p \"$1/now\"");
-    for (path, text) in scripts {
-        script(path, text);
-    }
-    let mut command = Command::new("sh");
-    command
-        .arg(folder.join(".ci/run"))
-        .env_remove("REAL")
-        .env_remove("CI")
-        .env_remove("CI_TIME")
-        .env_remove("XEN_DRBD_BINARY")
-        .envs(variables.iter().copied());
-    end(command, &folder)
 }
 
 /// Somebody ends it: that is said where they look, and the story that was played does not go on. (`$$` is the run, also in a story.)
@@ -494,9 +227,6 @@ fn a_newer_qemu_utils_gives_way_to_the_version_that_can_be_had() {
 /// Instead of two Dom0s.
 const PAIR: &str = "start_pair() { mkdir -p \"$RUN\"; }\nat_rest() { :; }\nnobody_at_work() { :; }\njudge() { :; }\nlook() { :; }\n";
 
-/// The limits are over when a story says so, however fast this machine is.
-const WHEN_IT_PASSES: &str = "is_over() { [ \"$1\" != 0 ] && [ -e \"$RUN/over\" ]; }\nhas_room() { ! is_over \"${REAL_END:-0}\"; }\n";
-
 impl Run {
     fn new(name: &str, stories: &[&str]) -> Run {
         let run = Run {
@@ -542,8 +272,6 @@ impl Run {
             .env("XEN_DRBD_REAL_CACHE", self.folder.with_extension("cache"))
             .env("XEN_DRBD_BINARY", "/bin/true");
         for limit in [
-            "REAL_TIME",
-            "REAL_END",
             "REAL_STORY",
             "REAL_ROUNDS",
             "REAL_CLAIMS",
@@ -559,7 +287,7 @@ impl Run {
     }
 }
 
-fn end(mut command: Command, folder: &Path) -> Ended {
+pub fn end(mut command: Command, folder: &Path) -> Ended {
     let path = std::env::var("PATH").unwrap_or_default();
     command
         .env("PATH", format!("{}:{path}", folder.join("bin").display()))
@@ -575,7 +303,7 @@ fn end(mut command: Command, folder: &Path) -> Ended {
 
 impl Ended {
     /// The row of a story, as it was printed when that one had ended.
-    fn row(&self, story: &str) -> &str {
+    pub fn row(&self, story: &str) -> &str {
         self.out
             .lines()
             .find(|l| l.starts_with(story))
@@ -589,21 +317,21 @@ impl std::fmt::Display for Ended {
     }
 }
 
-fn read(file: &str) -> String {
+pub fn read(file: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/real")
         .join(file);
     fs::read_to_string(&path).unwrap_or_else(|why| panic!("{}: {why}", path.display()))
 }
 
-fn put(folder: &Path, path: &str, text: &str) {
+pub fn put(folder: &Path, path: &str, text: &str) {
     let path = folder.join(path);
     fs::create_dir_all(path.parent().expect("a file in a folder")).expect("a folder");
     fs::write(&path, text).expect("a file");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("an executable");
 }
 
-fn new_folder(name: &str) -> PathBuf {
+pub fn new_folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("real-{name}"));
     for old in [&folder, &folder.with_extension("cache")] {
         if old.exists() {
