@@ -2,8 +2,7 @@
 //! both commands alike.
 
 use crate::batch::remaining::RemainingDomain;
-use crate::cli::migrate::{DomuSelection, MigrateArgs, ReverseArgs};
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::{DomuSelection, MigrateArgs, MigrateFlags, ReverseArgs};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::names::ResourceName;
 use std::time::Duration;

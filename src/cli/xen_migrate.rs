@@ -5,7 +5,7 @@
 //! text below the options of one verb.
 
 use crate::cli::common::{
-    BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, expected, host, reason, time,
+    BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, host, reason, time,
 };
 use crate::cli::disk::{DISK_HELP, DiskArgs};
 use crate::cli::lifecycle::{
@@ -15,10 +15,7 @@ use crate::cli::lifecycle::{
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
-use crate::core::migration::Transfer;
-use crate::core::pause::MaxPause;
 use crate::core::right_host::GuestVerb;
-use crate::core::words::check::Check;
 use crate::core::words::exit::Failure;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
@@ -393,51 +390,6 @@ impl XenMigrateVerb {
     }
 }
 
-// The options that `migrate` and `reverse` have in common.
-#[derive(Debug, Clone, Default, Args)]
-pub struct MigrateFlags {
-    /// Show what would be done
-    #[arg(long, display_order = 0)]
-    pub dry_run: bool,
-    /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long, alias = "despite", value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
-    pub ignore: Vec<Check>,
-    /// Not live: shut the domU down, and start it on the other host
-    #[arg(long, conflicts_with = "jobs")]
-    pub cold: bool,
-    /// Cancel a migration after TIME; with --cold, how long the guest has to shut down (5m)
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub timeout: Option<Duration>,
-    /// Slow a busy guest, or cancel, so that the last round takes at most TIME; 0: no limit
-    #[arg(long, value_name = "TIME", value_parser = expected::<MaxPause>, conflicts_with = "cold")]
-    pub max_pause: Option<MaxPause>,
-    // Set for a migration by Pacemaker or at a shutdown. The limit is that of `--max-pause`.
-    /// A pause above the limit does not cancel: the domU has to leave
-    #[arg(long, hide = true)]
-    pub never_cancel: bool,
-    /// This is one migration of `migrate ALL`
-    #[arg(long, hide = true)]
-    pub emptying: bool,
-    /// Why, for the history
-    #[arg(long, value_name = "TEXT", value_parser = reason)]
-    pub reason: Option<String>,
-}
-
-impl MigrateFlags {
-    /// The `--timeout` of a live migration. `0` means no limit, as it does for `--max-pause`.
-    pub(crate) fn live_timeout(&self) -> Option<Duration> {
-        self.timeout.filter(|time| !time.is_zero())
-    }
-
-    pub(crate) fn transfer(&self) -> Transfer {
-        if self.cold {
-            Transfer::Cold
-        } else {
-            Transfer::Live
-        }
-    }
-}
-
 /// The arguments of the forced command in authorized_keys.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Migrate2Args {
@@ -548,10 +500,6 @@ fn all_or_host(word: &str) -> Result<HostArgument, BadValue> {
         "ALL" => Ok(HostArgument::All),
         _ => host(word).map(HostArgument::Host),
     }
-}
-
-fn check_to_ignore(word: &str) -> Result<Check, BadValue> {
-    word.parse().map_err(BadValue)
 }
 
 /// The value of `from=` in authorized_keys: IP addresses with commas between them, and no patterns.

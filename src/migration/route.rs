@@ -1,8 +1,7 @@
 //! Finds the [`Route`] of a domU of this host, which is where it may migrate to. If it has none, or
 //! the wanted target is not on it, this module words the objection and the advice.
 
-use crate::cli::migrate::MigrateArgs;
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::{MigrateArgs, MigrateFlags};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::migrate_tab;
 use crate::core::migration::precheck::Objection;

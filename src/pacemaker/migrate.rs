@@ -3,7 +3,7 @@
 //! Pacemaker calls the resource agent with `migrate_to` on the source, which does the migration,
 //! and then with `migrate_from` on the target, which confirms it.
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options;
 use crate::core::drbd::Replication;
 use crate::core::fencing::{ClusterView, PeerInCluster};

@@ -19,7 +19,7 @@
 mod incoming;
 mod outgoing;
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};

@@ -10,7 +10,7 @@ mod no_route;
 
 pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::batch::{
     BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,

@@ -1,7 +1,7 @@
 //! The reasons why a `reverse` ends without fetching the domU, each with its advice. They are in
 //! the order in which `reverse` meets them.
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;

@@ -4,7 +4,7 @@
 //! read here then. So the peer is asked for a short snapshot, and meanwhile this host takes a
 //! minimal one of itself, which has no disks. [`inspect_here`] says when it reads the disks too.
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_tab;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::MigrationState;

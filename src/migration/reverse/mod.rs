@@ -21,7 +21,7 @@ pub(crate) use early_end::{
 };
 
 use crate::cli::common::Verbosity;
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options;
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};

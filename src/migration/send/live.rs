@@ -12,7 +12,7 @@
 //!   `is_ended_by_us` is set both in this case and in the first.
 //! * It has failed. If it was `xl migrate` that failed, its log says more (`has_log`).
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, plan};

@@ -12,7 +12,7 @@
 
 mod live;
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::fleet::Namesake;
 use crate::core::fleet::running_twice_warning;

@@ -10,7 +10,7 @@
 mod monitor;
 mod progress_lines;
 
-use crate::cli::xen_migrate::MigrateFlags;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::settings::SettingsFile;
