@@ -8,7 +8,7 @@
 //! In the arguments, `which` selects the domUs, and `how` has the options of each migration.
 
 use crate::batch::{self, BatchRequest};
-use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
+use crate::cli::migrate::{DomuArgument, MigrateArgs, ReverseArgs};
 use crate::core::config::settings::SettingsFile;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::names::HostName;
@@ -29,6 +29,7 @@ const GRACE_AFTER_DEADLINE: Duration = Duration::from_secs(6 * 60);
 pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
     // This comes before `check_usage`, which would refuse `ALL` followed by a host.
     let mut args = with_last_word_as_target(context, args);
+    args.how.wire = args.which.wire.into();
     if args.which.as_service {
         // The service's unit passes a default deadline, which the operator's settings replace.
         // systemd is asked to wait that long.
@@ -49,12 +50,12 @@ pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult
     let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.shutdown => {
             batch::attempt_one(context, &request, domu, retries, |context| {
-                migrate_one::run(context, domu, args.to.as_ref(), &args.how)
+                migrate_one::run(context, domu, args.to.as_ref())
             })
         }
         _ => batch::run(context, &request, retries),
     };
-    with_options(context, &args.which, &|context| {
+    with_options(context, &request, &|context| {
         batch::run_with_retries(context, &request, attempt)
     })
 }
@@ -122,6 +123,7 @@ fn is_meant_as_host(
 /// Runs `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult {
     let mut args = args.clone();
+    args.how.wire = args.which.wire.into();
     if args.which.as_service {
         // The service's unit passes a default `--wait`, which the operator's settings replace.
         let settings = settings::read(context, SettingsFile::Evacuation);
@@ -136,15 +138,15 @@ pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult
     let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.evacuated => {
             batch::attempt_one(context, &request, domu, retries, |context| {
-                reverse_one::run(context, domu, &args.how)
+                reverse_one::run(context, domu)
             })
         }
         _ => {
-            reverse_one::refuse_in_maintenance_or_shutdown(context, &args.how)?;
+            reverse_one::refuse_in_maintenance_or_shutdown(context)?;
             batch::run(context, &request, retries)
         }
     };
-    with_options(context, &args.which, &|context| {
+    with_options(context, &request, &|context| {
         // This is printed only here, where `--json` and the verbosity apply.
         if args.evacuated && was_going_down && !shutdown_mark::may_go_down(context.system) {
             context.out(msg!("This host stays up, and accepts domUs again."));
@@ -170,16 +172,17 @@ fn clear_going_down_marks(context: Context<'_>, args: &ReverseArgs) {
     }
 }
 
-/// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--bwlimit`,
-/// `--compress`, `--json` and how much is printed.
+/// Runs `body` with the options that `migrate` and `reverse` share: those of each migration,
+/// `--deadline`, `--json` and how much is printed.
 fn with_options(
     context: Context<'_>,
-    which: &DomuSelection,
+    request: &BatchRequest<'_>,
     body: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
+    let which = request.selection();
     let context = Context {
+        migrate_flags: request.flags(),
         deadline: which.deadline.map(|time| context.system.clock() + time),
-        wire: which.wire.into(),
         ..context
     };
     if which.json {

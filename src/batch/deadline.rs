@@ -35,7 +35,7 @@ impl BatchRun<'_> {
         if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
             return MigrationSpeeds::default();
         }
-        history::speeds(self.context.system, self.context.wire)
+        history::speeds(self.context.system, self.request.flags().wire)
     }
 
     /// What the planner must know of this run. It needs the speeds only if there is a time limit.

@@ -89,7 +89,7 @@ impl BatchRun<'_> {
                 candidates.nothing_to_do.push((domu.clone(), why));
                 continue;
             }
-            match route::targets_and_options(context, here, domu, args) {
+            match route::targets_and_options(context, here, domu, args.to.as_ref()) {
                 Ok((hosts, xl_options)) => leaving.push(LeavingDomu {
                     source,
                     hosts,
@@ -172,7 +172,7 @@ impl BatchRun<'_> {
             // Without this snapshot, it counts as a `reverse` only if the target has asked for it.
             let target_snapshot = None;
             let mut migration =
-                send::planned_migration(self.context, &source, target_snapshot, host, &args.how)
+                send::planned_migration(self.context, &source, target_snapshot, host)
                     .with_options(&domu.xl_options);
             // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
             // itself, and may reboot. At a shutdown such a target is still better than none.

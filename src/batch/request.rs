@@ -21,7 +21,7 @@ impl BatchRequest<'_> {
         }
     }
 
-    pub(super) fn flags(&self) -> &MigrateFlags {
+    pub(crate) fn flags(&self) -> &MigrateFlags {
         match self {
             BatchRequest::Migrate(args) => &args.how,
             BatchRequest::Reverse(args) => &args.how,

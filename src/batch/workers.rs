@@ -8,11 +8,10 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchResult;
 use crate::batch::run::BatchRun;
+use crate::cli::migrate::MigrateFlags;
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::batch::queue::Queues;
 use crate::core::batch::{BatchPlan, PlannedMigration};
-use crate::core::pause::MaxPause;
-use crate::core::wire::options::WireOptions;
 use crate::core::words::check::Check;
 use crate::core::words::event::Event;
 use crate::core::words::exit::Exit;
@@ -40,7 +39,7 @@ impl BatchRun<'_> {
             plan,
             progress: &mut *progress,
             queues: plan.queues(request.jobs()),
-            wire: self.wire_options(plan),
+            flags: self.worker_flags(plan),
             deadline: context.deadline.map(|until| (until, self.speeds())),
             begun: Vec::new(),
         };
@@ -71,22 +70,31 @@ impl BatchRun<'_> {
         self.run_plan(plan, progress);
     }
 
-    /// The options of the memory stream for each worker. `--bwlimit` is for all migrations
-    /// together. Those from one host share their limit by themselves, so it is divided here only
-    /// among the hosts that send at the same time.
-    fn wire_options(&self, plan: &BatchPlan) -> WireOptions {
+    /// The options of each worker: those that were typed, and what this kind of run adds.
+    fn worker_flags(&self, plan: &BatchPlan) -> MigrateFlags {
+        let request = self.request;
+        let mut flags = request.flags().clone();
+        flags.reason = self.context.reason.map(String::from);
+        // `--bwlimit` is for all migrations together. Those from one host share their limit by
+        // themselves, so it is divided here only among the hosts that send at the same time.
         let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
-        let jobs = self.request.jobs().unwrap_or(u16::MAX);
-        let at_once = sources.len().min(jobs.into());
-        let wire = self.context.wire;
-        WireOptions {
-            bwlimit: wire.bwlimit.map(|rate| rate.shared_by(at_once)),
-            ..wire
+        let at_once = sources.len().min(request.jobs().unwrap_or(u16::MAX).into());
+        flags.wire.bwlimit = flags.wire.bwlimit.map(|rate| rate.shared_by(at_once));
+        // Another config on the target, or a bridge without an uplink, is better than being stopped
+        // with this host. The planner has refused a target that lacks a bridge.
+        if request.is_shutdown() {
+            flags.ignore.splice(..0, [Check::Config, Check::Bridges]);
         }
+        // At a shutdown the domU has to leave, even if its pause is longer than the limit.
+        flags.never_cancel = request.is_shutdown();
+        // With this option, the worker refuses a target that has just been emptied, and may reboot.
+        // Unlike a shutdown, `migrate ALL` can afford that.
+        flags.emptying = request.empties_host() && !request.is_shutdown();
+        flags
     }
 
     /// The command of a worker: the same that a person could type for this domU.
-    fn command_line(&self, planned: &PlannedMigration) -> Vec<String> {
+    fn command_line(&self, planned: &PlannedMigration, flags: &MigrateFlags) -> Vec<String> {
         let (context, request) = (self.context, self.request);
         let domu = planned.domu.as_str();
         let mut words = ["xen-migrate", request.verb(), domu, "--json"]
@@ -102,34 +110,10 @@ impl BatchRun<'_> {
             let time_left = until.saturating_sub(context.system.clock()).as_secs();
             option("--deadline", format!("{}s", time_left.max(1)));
         }
-        if let BatchRequest::Migrate(args) = request {
+        if let BatchRequest::Migrate(_) = request {
             option("--to", planned.to.to_string());
-            // Another config on the target, or a bridge without an uplink, is better than being
-            // stopped with this host. The planner has refused a target that lacks a bridge.
-            if args.shutdown {
-                option("--ignore", Check::Config.to_string());
-                option("--ignore", Check::Bridges.to_string());
-            }
         }
-        for check in &request.flags().ignore {
-            option("--ignore", check.to_string());
-        }
-        if let Some(timeout) = request.flags().timeout {
-            option("--timeout", humantime::format_duration(timeout).to_string());
-        }
-        words.extend(request.flags().max_pause.map(MaxPause::argument));
-        if request.is_shutdown() {
-            // The domU has to leave, even if its pause is longer than the limit.
-            words.push("--never-cancel".to_string());
-        } else if request.empties_host() {
-            // With this option, the worker refuses a target that has just been emptied, and may
-            // reboot. Unlike a shutdown, `migrate ALL` can afford that.
-            words.push("--emptying".to_string());
-        }
-        if request.flags().cold {
-            words.push("--cold".to_string());
-        }
-        words.extend(context.reason.map(|reason| format!("--reason={reason}")));
+        words.extend(flags.arguments());
         words.extend(history::worker_options(context));
         words
     }
@@ -141,7 +125,7 @@ struct Dispatcher<'r, 'b, 'p> {
     plan: &'r BatchPlan,
     progress: &'r mut BatchProgress<'p>,
     queues: Queues,
-    wire: WireOptions,
+    flags: MigrateFlags,
     /// With `--deadline`: when it is over, and the speeds that tell how long a migration takes.
     deadline: Option<(Duration, MigrationSpeeds)>,
     /// For each worker, by its number, the index of its migration in `plan.moves`.
@@ -172,9 +156,7 @@ impl Dispatcher<'_, '_, '_> {
         let planned = &plan.moves[next];
         self.progress.on_migration_begun(planned);
         self.begun.push(next);
-        let mut words = self.batch.command_line(planned);
-        words.extend(self.wire.arguments());
-        Some(words)
+        Some(self.batch.command_line(planned, &self.flags))
     }
 
     /// Takes a line that a worker has printed, on its standard output or its standard error.

@@ -8,6 +8,7 @@ use crate::cli::common::{
 };
 use crate::core::migration::Transfer;
 use crate::core::pause::MaxPause;
+use crate::core::wire::options::WireOptions;
 use crate::core::words::check::Check;
 use crate::core::words::exit::Failure;
 use crate::core::words::names::{DomuName, HostName, unique};
@@ -156,7 +157,8 @@ impl DomuSelection {
     }
 }
 
-// The options that `migrate` and `reverse` have in common.
+// The options of one migration. `Context` takes them to the sender, all together.
+// No doc comment: clap would print it.
 #[derive(Debug, Clone, Default, Args)]
 pub struct MigrateFlags {
     /// Show what would be done
@@ -184,6 +186,10 @@ pub struct MigrateFlags {
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
+    // `applets/migrate.rs` fills this in from `DomuSelection`. The order in which the options are
+    // declared is that of their words in a command that is passed to another host.
+    #[arg(skip)]
+    pub wire: WireOptions,
 }
 
 impl MigrateFlags {
@@ -198,6 +204,32 @@ impl MigrateFlags {
         } else {
             Transfer::Live
         }
+    }
+
+    /// The options as words, for the command line of a worker or the request to a peer.
+    pub(crate) fn arguments(&self) -> Vec<String> {
+        let MigrateFlags {
+            dry_run,
+            ignore,
+            cold,
+            timeout,
+            max_pause,
+            never_cancel,
+            emptying,
+            reason,
+            wire,
+        } = self;
+        let timeout = timeout.map(humantime::format_duration);
+        let mut words = Vec::from_iter(max_pause.map(MaxPause::argument));
+        words.extend(ignore.iter().map(|check| format!("--ignore={check}")));
+        words.extend(wire.arguments());
+        words.extend(timeout.map(|time| format!("--timeout={time}")));
+        words.extend(reason.iter().map(|reason| format!("--reason={reason}")));
+        words.extend(dry_run.then(|| "--dry-run".to_string()));
+        words.extend(cold.then(|| "--cold".to_string()));
+        words.extend(never_cancel.then(|| "--never-cancel".to_string()));
+        words.extend(emptying.then(|| "--emptying".to_string()));
+        words
     }
 }
 

@@ -1,9 +1,9 @@
 //! The [`Context`] that every command is given: the system, the console, and the common options.
 
+use crate::cli::migrate::MigrateFlags;
 use crate::core::inventory::Inventory;
 use crate::core::right_host::TypedCommand;
 use crate::core::stored::history;
-use crate::core::wire::options::WireOptions;
 use crate::core::words::advice::Advice;
 use crate::core::words::event::Event;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
@@ -15,6 +15,7 @@ use crate::system::console::ADVICE_INDENT;
 use crate::system::{Console, SleepEnd, System, To};
 use indicatif::ProgressDrawTarget;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The environment variables that commands use.
@@ -80,8 +81,8 @@ pub struct Context<'a> {
     /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
     /// SIGTERM.
     pub deadline: Option<Duration>,
-    /// `--bwlimit` and `--compress`.
-    pub wire: WireOptions,
+    /// The options of the migrations that this command makes.
+    pub migrate_flags: &'a MigrateFlags,
     /// `--reason`, for the history.
     pub reason: Option<&'a str>,
     /// The command, if a person has typed it and it names domUs.
@@ -97,6 +98,7 @@ impl<'a> Context<'a> {
         console: &'a dyn Console,
         environment: &'a Environment,
     ) -> Context<'a> {
+        static NO_FLAGS: LazyLock<MigrateFlags> = LazyLock::new(MigrateFlags::default);
         Context {
             system,
             console,
@@ -108,7 +110,7 @@ impl<'a> Context<'a> {
             requester: None,
             events: None,
             deadline: None,
-            wire: WireOptions::default(),
+            migrate_flags: &NO_FLAGS,
             reason: None,
             typed_command: None,
             survey: &[],

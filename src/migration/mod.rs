@@ -23,6 +23,7 @@ mod handover;
 pub(crate) mod json;
 pub(crate) mod migrate;
 mod pause;
+mod peer_options;
 pub(crate) mod placement;
 pub(crate) mod progress;
 pub mod receive;

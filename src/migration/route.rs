@@ -1,7 +1,6 @@
 //! Finds the [`Route`] of a domU of this host, which is where it may migrate to. If it has none, or
 //! the wanted target is not on it, this module words the objection and the advice.
 
-use crate::cli::migrate::{MigrateArgs, MigrateFlags};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::migrate_tab;
 use crate::core::migration::precheck::Objection;
@@ -48,23 +47,21 @@ pub(crate) fn targets_and_options(
     context: Context<'_>,
     here: &HostState,
     domu: &DomuName,
-    args: &MigrateArgs,
+    to: Option<&HostName>,
 ) -> Result<(Vec<HostName>, CheckedOptions), Objection> {
     let system = context.system;
-    let flags = &args.how;
     let mut route =
         find(system, here, domu).ok_or_else(|| no_entry_objection(context, here, domu))?;
     let options = route
-        .options(here.toolstack, flags.transfer())
+        .options(here.toolstack, context.migrate_flags.transfer())
         .map_err(|bad| {
             let advice = Advice::Do(msg!("Correct its entry in {}.", migrate_tab::PATH));
             Objection::new(Check::Domu, bad.to_string(), advice)
         })?;
-    if let Some(to) = &args.to {
+    if let Some(to) = to {
         let restricted = route.restricted_to(to);
-        route = restricted.ok_or_else(|| {
-            unlisted_target_objection(context, here, domu, &route.hosts, to, flags)
-        })?;
+        route = restricted
+            .ok_or_else(|| unlisted_target_objection(context, here, domu, &route.hosts, to))?;
     }
     Ok((route.hosts, options))
 }
@@ -103,9 +100,8 @@ pub(super) fn unlisted_target_objection(
     domu: &DomuName,
     hosts: &[HostName],
     to: &HostName,
-    flags: &MigrateFlags,
 ) -> Objection {
-    let advice = advice_for_unlisted_target(context, here, domu, to, flags);
+    let advice = advice_for_unlisted_target(context, here, domu, to);
     let hosts = join(hosts, ", ");
     let what = msg!("{} can migrate to {}, not to {}", domu, hosts, to);
     Objection::new(Check::Host, what, advice)
@@ -116,7 +112,6 @@ fn advice_for_unlisted_target(
     here: &HostState,
     domu: &DomuName,
     to: &HostName,
-    flags: &MigrateFlags,
 ) -> Advice {
     if let Some(spelling) = here.table.suggest_similar_host(to) {
         return spelling;
@@ -142,8 +137,8 @@ fn advice_for_unlisted_target(
         let way = WayThroughHome {
             domu,
             to,
-            is_dry_run: flags.dry_run,
-            is_cold: flags.cold,
+            is_dry_run: context.migrate_flags.dry_run,
+            is_cold: context.migrate_flags.cold,
         };
         return fleet::advice_through_home(context, home, way);
     }

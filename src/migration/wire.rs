@@ -128,15 +128,13 @@ pub(super) fn warn_that_option_has_no_effect(context: Context<'_>, option: &str)
     context.warn_asker(text);
 }
 
-/// The options of `reverse` for the host that sends the domU, if it understands them.
-pub(super) fn options_for_source(context: Context<'_>, source: &DomuSnapshot) -> WireOptions {
-    if source.capabilities().supports(Ability::FramedStream) {
-        return context.wire;
+/// Warns of the options of `reverse` that the host which sends the domU is too old for.
+pub(super) fn warn_of_older_source(context: Context<'_>, source: &DomuSnapshot) {
+    if !source.capabilities().supports(Ability::FramedStream) {
+        for name in options_needing_send_stream(context.migrate_flags.wire) {
+            warn_of_older_version(context, &source.host, name);
+        }
     }
-    for name in options_needing_send_stream(context.wire) {
-        warn_of_older_version(context, &source.host, name);
-    }
-    WireOptions::default()
 }
 
 /// The names of the options that a plain stream does not fulfil.
@@ -222,10 +220,8 @@ mod tests {
     ) -> (String, String) {
         let text = Text::default();
         let environment = Environment::default();
-        let context = Context {
-            wire: SettingsFile::Migrate.parse(typed).0.wire,
-            ..Context::new(system, &text, &environment)
-        };
+        let context = Context::new(system, &text, &environment);
+        let typed = SettingsFile::Migrate.parse(typed).0.wire;
         let transport = XlTransport {
             from: &"alpha".parse().unwrap(),
             to: &"beta".parse().unwrap(),
@@ -235,7 +231,7 @@ mod tests {
             abilities,
         };
         let settings = settings::read(context, SettingsFile::Migrate);
-        let command = transport.command(context, context.wire.or(settings.wire));
+        let command = transport.command(context, typed.or(settings.wire));
         (command, text.0.take())
     }
 

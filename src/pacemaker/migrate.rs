@@ -36,16 +36,20 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
     };
     let options = migrate_options::check(host_state.toolstack, &options)
         .map_err(|why| failed(why.to_string()))?;
+    let migrate_flags = &MigrateFlags {
+        // The cluster has decided that the domU leaves, so a long pause of the guest does not
+        // cancel the migration.
+        never_cancel: true,
+        ..MigrateFlags::default()
+    };
+    let context = Context {
+        migrate_flags,
+        ..context
+    };
     let attempt = || {
-        let flags = MigrateFlags {
-            // The cluster has decided that the domU leaves, so a long pause of the guest does not
-            // cancel the migration.
-            never_cancel: true,
-            ..MigrateFlags::default()
-        };
         // drbd.conf has only just been read, so `send` need not read it again.
         let already_read = host_state.to_cache_with_drbd_conf();
-        send::send(context, already_read, domu, target, &options, &flags)
+        send::send(context, already_read, domu, target, &options)
     };
     let mut result = attempt();
     // The target refuses if it once died while it was sending the domU to this host. `recover` ends

@@ -30,7 +30,6 @@ use crate::core::fencing::DataState;
 use crate::core::inventory::Inventory;
 use crate::core::protocol::{self, BadRequest, REFUSAL_PREFIX, RequestKind};
 use crate::core::snapshot::may_fetch_by_files;
-use crate::core::wire::options::WireOptions;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit};
@@ -335,9 +334,7 @@ fn send_to_peer(
             peer
         ));
     }
-    let (wire, other_options) = WireOptions::split_from_arguments(options);
-    let context = Context { wire, ..context };
-    let ended = send::send_on_request(context, &us, domu, peer, &other_options)?;
+    let ended = send::send_on_request(context, &us, domu, peer, options)?;
     Ok(exit_code_answer(context, ended))
 }
 

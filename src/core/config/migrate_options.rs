@@ -287,11 +287,6 @@ pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     written
 }
 
-/// The word that asks a peer to ignore a check.
-pub(crate) fn ignore_option(check: Check) -> String {
-    format!("{IGNORE}={check}")
-}
-
 fn find(known_options: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
     known_options
         .iter()

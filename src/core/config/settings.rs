@@ -296,8 +296,8 @@ mod tests {
             "\u{feff}export\tBWLIMIT=“50M”;\r\nCOMPRESS\u{a0}= ' never '\r\n",
         ] {
             let (settings, faults) = read(SettingsFile::Migrate, text);
-            let words: Vec<String> = settings.wire.key_value_words().collect();
-            assert_eq!(words, ["compress=never", "bwlimit=50M"], "{text}");
+            let words: Vec<String> = settings.wire.arguments().collect();
+            assert_eq!(words, ["--compress=never", "--bwlimit=50M"], "{text}");
             assert!(faults.is_empty(), "{faults:?}");
         }
     }
@@ -314,8 +314,8 @@ mod tests {
     fn an_error_has_its_place_and_spares_the_other_lines() {
         let text = "bwlimit = 50\n  bwlimt = 5M\ncompress always\nPAUSE=1s";
         let (settings, faults) = read(SettingsFile::Migrate, text);
-        let words: Vec<String> = settings.wire.key_value_words().collect();
-        assert_eq!(words, ["compress=always"]);
+        let words: Vec<String> = settings.wire.arguments().collect();
+        assert_eq!(words, ["--compress=always"]);
         assert_eq!(settings.pause_between_starts, Duration::ZERO);
         assert_eq!(
             faults,

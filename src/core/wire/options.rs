@@ -28,45 +28,12 @@ impl WireOptions {
         self.bwlimit.filter(|rate| *rate != Rate::UNLIMITED)
     }
 
-    /// Sets the option with this name. `None` if there is no such option. The error says what kind
-    /// of value is expected.
-    pub fn set(&mut self, name: &str, value: &str) -> Option<Result<(), Message>> {
-        match name {
-            "compress" => Some(value.parse().map(|mode| self.compress = Some(mode))),
-            "bwlimit" => Some(value.parse().map(|rate| self.bwlimit = Some(rate))),
-            _ => None,
-        }
-    }
-
-    /// Each option as `name=value`.
-    pub fn key_value_words(self) -> impl Iterator<Item = String> {
-        let compress = self.compress.map(|mode| format!("compress={mode}"));
-        let bwlimit = self.bwlimit.map(|rate| format!("bwlimit={rate}"));
-        compress.into_iter().chain(bwlimit)
-    }
-
     /// Each option as it stands on a command line.
     pub fn arguments(self) -> impl Iterator<Item = String> {
-        self.key_value_words().map(|word| format!("--{word}"))
-    }
-
-    /// Reads what [`WireOptions::arguments`] wrote. Returns the other words as well.
-    pub fn split_from_arguments(arguments: &[String]) -> (WireOptions, Vec<String>) {
-        let mut options = WireOptions::default();
-        let mut others = Vec::new();
-        for word in arguments {
-            let option = word
-                .strip_prefix("--")
-                .and_then(|rest| rest.split_once('='));
-            let was_set = match option {
-                Some((name, value)) => options.set(name, value) == Some(Ok(())),
-                None => false,
-            };
-            if !was_set {
-                others.push(word.clone());
-            }
-        }
-        (options, others)
+        let WireOptions { compress, bwlimit } = self;
+        let compress = compress.map(|mode| format!("--compress={mode}"));
+        let bwlimit = bwlimit.map(|rate| format!("--bwlimit={rate}"));
+        compress.into_iter().chain(bwlimit)
     }
 }
 
@@ -231,14 +198,6 @@ mod tests {
         assert_eq!(share("90M", 3), "30M");
         assert_eq!(share("100K", 500), "100K");
         assert_eq!(share("0", 3), "0");
-    }
-
-    #[test]
-    fn words_that_are_no_valid_option_are_left_over() {
-        let words = ["--live", "--bwlimit=5M", "--compress=zip", "compress=never"];
-        let (options, others) = WireOptions::split_from_arguments(&words.map(String::from));
-        assert_eq!(options.arguments().collect::<Vec<_>>(), ["--bwlimit=5M"]);
-        assert_eq!(others, ["--live", "--compress=zip", "compress=never"]);
     }
 
     #[test]

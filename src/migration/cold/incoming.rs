@@ -10,7 +10,6 @@ use super::{
     ColdFailure, arrival_message, boot_request, halt_and_boot, not_started_again,
     runs_without_migration, shutdown_timeout, stayed_message,
 };
-use crate::cli::migrate::MigrateFlags;
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::migration::Migration;
@@ -38,7 +37,6 @@ pub(crate) fn fetch(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
     fail_if_move_cancelled(context, &session.domu)?;
@@ -55,7 +53,8 @@ pub(crate) fn fetch(
 
     let began = context.system.clock();
     // With this request the source also saves the move in its state file, and disconnects its side.
-    let request = LifecycleRequest::HaltForColdMove(shutdown_timeout(flags), to_disconnect.clone());
+    let request =
+        LifecycleRequest::HaltForColdMove(shutdown_timeout(context), to_disconnect.clone());
     // The error does not tell which step has failed there, so the guest may still be running.
     let halt = || ask(peer, domu, &request).map_err(ColdFailure::Shutdown);
     let boot = || cold_steps::start_and_end_move(context, domu, &migration.affected_resources);

@@ -19,7 +19,6 @@
 mod incoming;
 mod outgoing;
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
@@ -86,8 +85,8 @@ fn halt_and_boot(
 }
 
 /// How long the guest has to shut down.
-fn shutdown_timeout(flags: &MigrateFlags) -> Duration {
-    flags.timeout.unwrap_or(DEFAULT_TIMEOUT)
+fn shutdown_timeout(context: Context<'_>) -> Duration {
+    context.migrate_flags.timeout.unwrap_or(DEFAULT_TIMEOUT)
 }
 
 /// The request to start the domU, for the host that has sent the snapshot `there`.

@@ -7,10 +7,9 @@ use super::{
     ColdFailure, arrival_message, boot_request, halt_and_boot, not_started_again,
     runs_without_migration, shutdown_timeout, stayed_message,
 };
-use crate::cli::migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
 use crate::core::migration::outcome::Outcome;
-use crate::core::migration::{Migration, Transfer, plan, precheck};
+use crate::core::migration::{Migration, plan, precheck};
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
@@ -34,12 +33,11 @@ pub(crate) fn send(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
     fail_if_move_cancelled(context, &session.domu)?;
     if source.should_send_config_to(target) {
-        copy_config(session, source, target, migration, flags)?;
+        copy_config(session, source, target, migration)?;
     }
     let to_disconnect = thirds::resources_to_disconnect(source, target);
     announce(session, source, migration, &to_disconnect)?;
@@ -53,7 +51,7 @@ pub(crate) fn send(
 
     let peer = RemoteHost::new(context.system, &session.us, to);
     let began = context.system.clock();
-    let halt = || halt_here(context, source, flags);
+    let halt = || halt_here(context, source);
     let boot = || boot_on_target(&peer, target, migration);
     let moved = session
         .execute(to, &plan::steps_to_disconnect_thirds(&to_disconnect))
@@ -82,7 +80,6 @@ fn copy_config(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    flags: &MigrateFlags,
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
     // `send_to` adds the copy to the snapshot that it is given. A clone will do for that, because
@@ -90,10 +87,11 @@ fn copy_config(
     standby::configs::send_to(context.system, source, &mut target.clone(), to)
         .map_err(PeerError::into_failure_of_change)?;
 
-    let (source, inspected_target) = inspect(session, Transfer::Cold)?;
+    let (source, inspected_target) = inspect(session)?;
     // `None`: there is no migration key with which to inspect the target.
     let target: Option<DomuSnapshot> = inspected_target.transpose()?;
-    let mut objections = precheck::objections(&source, target.as_ref(), migration, &flags.ignore);
+    let ignored = &context.migrate_flags.ignore;
+    let mut objections = precheck::objections(&source, target.as_ref(), migration, ignored);
     let still_needs_copy = target.is_some_and(|target| source.should_send_config_to(&target));
     if still_needs_copy && let Some(config) = source.config.found() {
         objections.push(precheck::no_config_objection(&source, config, to));
@@ -137,12 +135,8 @@ fn announce(
 }
 
 /// Shuts the guest down, and demotes its resources.
-fn halt_here(
-    context: Context<'_>,
-    source: &DomuSnapshot,
-    flags: &MigrateFlags,
-) -> Result<(), ColdFailure> {
-    let timeout = shutdown_timeout(flags);
+fn halt_here(context: Context<'_>, source: &DomuSnapshot) -> Result<(), ColdFailure> {
+    let timeout = shutdown_timeout(context);
     // A signal does not end the wait, because a guest's shutdown cannot be called off.
     shut_down_guest(context, source, timeout, OnSignal::KeepWaiting)
         .map_err(ColdFailure::Shutdown)?;

@@ -32,7 +32,6 @@ use crate::peer::{PeerFault, RemoteHost};
 use crate::system::To;
 use preparation::{prepare, undo_preparation};
 use request::{FetchReply, ask_to_send};
-use std::time::Duration;
 
 impl FetchReply {
     /// Whether it is certain that the peer has changed nothing.
@@ -46,13 +45,12 @@ impl FetchReply {
 
 /// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
 /// before the migration, and `found` has that peer and its snapshot. The peer gets the
-/// `options`. This host enforces `--timeout`, so the peer need not know of it.
+/// `words`. This host enforces `--timeout`, so the peer need not know of it.
 pub(super) fn fetch_live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     found: &DomuSearchResult<'_>,
-    mut options: Vec<String>,
-    timeout: Option<Duration>,
+    words: &[String],
     recording: &mut HistoryRecorder<'_>,
 ) -> CommandResult {
     let (context, source) = (session.context, &found.peer.host);
@@ -62,15 +60,16 @@ pub(super) fn fetch_live(
     let send_method = found.there.capabilities().send_method;
     prepare(session, send_method, here, source)?;
 
-    options.extend(wire::options_for_source(context, &found.there).arguments());
+    wire::warn_of_older_source(context, &found.there);
     // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
     // one only with `xl`, and if the peer has a migration key. Otherwise the operator is warned
     // that the timeout has no effect.
     let has_receiver = send_method == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
+    let timeout = context.migrate_flags.live_timeout();
     if timeout.is_some() && !has_receiver {
         wire::warn_that_option_has_no_effect(context, "timeout");
     }
-    let reply = ask_to_send(session, &found.peer, &options, timeout);
+    let reply = ask_to_send(session, &found.peer, words, timeout);
     recording.note_pause(reply.pause);
     if send_method == SendMethod::Keyless && reply.is_peer_unchanged() && session.is_replicating() {
         let after = session.inspect_here()?;

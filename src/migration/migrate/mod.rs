@@ -10,7 +10,6 @@ mod no_route;
 
 pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::batch::{
     BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,
@@ -40,25 +39,20 @@ use crate::system::To;
 use no_route::no_route_failure;
 
 /// Migrates the domU to `to`, or else to the first host of its route that accepts it.
-pub(crate) fn run(
-    context: Context<'_>,
-    domu: &DomuName,
-    to: Option<&HostName>,
-    flags: &MigrateFlags,
-) -> CommandResult {
-    let system = context.system;
+pub(crate) fn run(context: Context<'_>, domu: &DomuName, to: Option<&HostName>) -> CommandResult {
+    let (system, transfer) = (context.system, context.migrate_flags.transfer());
     conflicts::refuse_if_externally_managed(system, domu)?;
     let table = crate::host::store::migrate_tab::read(system)?;
     print_faults(context, &table, domu);
     let us = hostname::host(system)?;
-    let route = find_route(context, &table, &us, domu, to, flags)?;
+    let route = find_route(context, &table, &us, domu, to)?;
 
     // A table entry can name this host too. If it names no other, `start_session_to` refuses.
     let first = other_hosts(&route, &us).next().unwrap_or(&route.hosts[0]);
     let mut session = send::start_session_to(context, &us, domu, first)?;
-    let snapshots = send::inspect(&mut session, flags.transfer())?;
+    let snapshots = send::inspect(&mut session)?;
     let (here, there) = &snapshots;
-    let options = route.options(here.toolstack, flags.transfer());
+    let options = route.options(here.toolstack, transfer);
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
 
     // With several hosts in the route, the best one is chosen. That needs a migration key: `there`
@@ -66,12 +60,12 @@ pub(crate) fn run(
     let has_key = there.is_some();
     let is_ready = is_ready_to_leave(here);
     if route.hosts.len() > 1 && has_key && is_ready {
-        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
+        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options)?;
         for (host, why) in &planned.rejected_hosts {
             context.warn(msg!("Warning: not to {}: {}", host, why));
         }
         warn_if_emptied(context, &snapshots);
-        return send::send_inspected(session, snapshots, &planned.to, &options, flags);
+        return send::send_inspected(session, snapshots, &planned.to, &options);
     }
 
     // There is nothing to choose, so the first host is tried. A command for several domUs runs this
@@ -81,7 +75,7 @@ pub(crate) fn run(
         warn_if_emptied(context, &snapshots);
     }
     let second = other_hosts(&route, &us).nth(1);
-    send::send_inspected(session, snapshots, first, &options, flags)
+    send::send_inspected(session, snapshots, first, &options)
         .map_err(|failure| suggest_next_host(failure, domu, second))
 }
 
@@ -115,7 +109,6 @@ fn find_route<'a>(
     us: &HostName,
     domu: &DomuName,
     to: Option<&HostName>,
-    flags: &MigrateFlags,
 ) -> CommandResult<Route<'a>> {
     let status_file = status_file::read(context.system, us)?;
     let fallback_hosts = placement::fallback_hosts(context, domu)?;
@@ -126,7 +119,7 @@ fn find_route<'a>(
     let is_move_meant = || {
         table.entry(domu).is_some()
             || to.is_some()
-            || flags.cold
+            || context.migrate_flags.cold
             || is_of_other_home
             || has_failed_disk(context, domu)
     };
@@ -144,7 +137,7 @@ fn find_route<'a>(
         return Ok(restricted);
     }
     let here = inspect_host(context)?;
-    let objection = unlisted_target_objection(context, &here, domu, &route.hosts, to, flags);
+    let objection = unlisted_target_objection(context, &here, domu, &route.hosts, to);
     let text = msg!("{}.", objection.what);
     Err(Failure::new(Exit::Usage, text).with_advice(objection.advice))
 }
@@ -185,11 +178,10 @@ fn choose_target(
     route: &Route<'_>,
     first_snapshots: BothSnapshots,
     options: &CheckedOptions,
-    flags: &MigrateFlags,
 ) -> CommandResult<(PlannedMigration, BothSnapshots)> {
     let context = session.context;
     let mut planner = Planner::new(PlanRules {
-        ignored_checks: [&flags.ignore[..], &options.ignored_checks].concat(),
+        ignored_checks: [&context.migrate_flags.ignore[..], &options.ignored_checks].concat(),
         ..PlanRules::default()
     });
     let (source, _) = &first_snapshots;
@@ -205,11 +197,11 @@ fn choose_target(
         // The first host that gets here is the one of `first_snapshots`.
         let (here, there) = match unused_snapshots.take() {
             Some(snapshots) => snapshots,
-            None => send::inspect(session, flags.transfer())?,
+            None => send::inspect(session)?,
         };
         choices.push(match &there {
             Some(Ok(there)) => {
-                let migration = send::planned_migration(context, &here, Some(there), to, flags);
+                let migration = send::planned_migration(context, &here, Some(there), to);
                 planner.check_target(&here, there, &migration.with_options(options))
             }
             Some(Err(error)) => planner.ruled_out_target(&here, to, error.objection()),
@@ -232,7 +224,7 @@ fn choose_target(
         .pop()
         .ok_or_else(|| refusal(session, &blocked_domus[0]))?;
     session.connect_peer(&planned.to);
-    Ok((planned, send::inspect(session, flags.transfer())?))
+    Ok((planned, send::inspect(session)?))
 }
 
 /// The failure for a domU that no host of its route accepts.

@@ -1,7 +1,6 @@
 //! The reasons why a `reverse` ends without fetching the domU, each with its advice. They are in
 //! the order in which `reverse` meets them.
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::fleet::DomuOnHost;
 use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
@@ -20,14 +19,11 @@ use crate::migration::session;
 use crate::msg;
 
 /// Refuses if this host shuts down or is in maintenance, unless this is a dry run.
-pub(crate) fn refuse_in_maintenance_or_shutdown(
-    context: Context<'_>,
-    flags: &MigrateFlags,
-) -> Result<(), Failure> {
+pub(crate) fn refuse_in_maintenance_or_shutdown(context: Context<'_>) -> Result<(), Failure> {
     let Some(why) = maintenance::why_host_refuses_domus(context.system) else {
         return Ok(());
     };
-    if flags.dry_run {
+    if context.migrate_flags.dry_run {
         return Ok(());
     }
     let is_in_maintenance = maintenance::description(context.system).is_some();

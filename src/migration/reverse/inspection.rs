@@ -4,7 +4,6 @@
 //! read here then. So the peer is asked for a short snapshot, and meanwhile this host takes a
 //! minimal one of itself, which has no disks. [`inspect_here`] says when it reads the disks too.
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_tab;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::MigrationState;
@@ -24,9 +23,9 @@ use crate::msg;
 
 /// How much the first snapshots must show. A dry run and a cold move are checked on this host, and
 /// `--json` prints a plan, so these need full ones.
-pub(super) fn needed_depth(context: Context<'_>, flags: &MigrateFlags) -> SnapshotDepth {
+pub(super) fn needed_depth(context: Context<'_>) -> SnapshotDepth {
     let prints_json = context.events.is_some();
-    if flags.dry_run || flags.cold || prints_json {
+    if context.migrate_flags.dry_run || context.migrate_flags.cold || prints_json {
         SnapshotDepth::Full
     } else {
         SnapshotDepth::Short

@@ -14,16 +14,13 @@
 mod after_arrival;
 mod early_end;
 mod inspection;
-mod peer_options;
 
 pub(crate) use early_end::{
     has_ended_away, not_running_failure, refuse_in_maintenance_or_shutdown,
 };
 
 use crate::cli::common::Verbosity;
-use crate::cli::migrate::MigrateFlags;
-use crate::core::config::migrate_options;
-use crate::core::migration::{Migration, Transfer, precheck};
+use crate::core::migration::{Migration, precheck};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::stored::history::Operation;
 use crate::core::stored::status_file::Moment;
@@ -37,16 +34,17 @@ use crate::host::store::history::HistoryRecorder;
 use crate::migration::fetch;
 use crate::migration::search::{DomuSearchResult, find};
 use crate::migration::session::Session;
-use crate::migration::{self, checks, cold, events, replicas, retired, verbosity};
+use crate::migration::{self, checks, cold, events, peer_options, replicas, retired, verbosity};
 
 /// Brings the domU back to this host: finds the host that has it, and migrates it from there.
-pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -> CommandResult {
-    refuse_in_maintenance_or_shutdown(context, flags)?;
+pub(crate) fn run(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    let flags = context.migrate_flags;
+    refuse_in_maintenance_or_shutdown(context)?;
     conflicts::refuse_if_externally_managed(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
 
-    let depth = inspection::needed_depth(context, flags);
+    let depth = inspection::needed_depth(context);
     let (inspected, early_answer) = inspection::inspect_while_asking(&mut session, depth);
     let (host_state, mut here) = inspected?;
     // For a visitor whose home has been retired, `reverse` makes this host the home instead.
@@ -67,7 +65,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
         here = session.snapshot_from(&host_state)?;
         return Err(early_end::nothing_to_fetch_failure(&here, there));
     }
-    if is_checked_here(flags, there) {
+    if is_checked_here(context, there) {
         here = session.snapshot_from(&host_state)?;
     }
     // The peer sends only this very guest, and only to a host that is allowed to fetch it.
@@ -81,7 +79,6 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
         us,
         host_state: &host_state,
         here: &here,
-        flags,
         ignored: &ignored,
     };
     let exit = if flags.cold {
@@ -97,9 +94,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
 
 /// Runs `reverse DOMU` without options, as a part of another command.
 pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    verbosity::run_with(context, Verbosity::default(), &|context| {
-        run(context, domu, &MigrateFlags::default())
-    })
+    verbosity::run_with(context, Verbosity::default(), &|context| run(context, domu))
 }
 
 /// What this host knows when it begins to fetch the domU.
@@ -107,7 +102,6 @@ struct ReverseFacts<'a> {
     us: &'a HostName,
     host_state: &'a HostState,
     here: &'a DomuSnapshot,
-    flags: &'a MigrateFlags,
     /// The checks that are not to prevent the migration.
     ignored: &'a [Check],
 }
@@ -115,8 +109,8 @@ struct ReverseFacts<'a> {
 /// Whether this host checks a live migration itself. Usually the peer does that when it is asked to
 /// send. But in a dry run it is not asked, and a peer that has no migration key cannot inspect this
 /// host.
-fn is_checked_here(flags: &MigrateFlags, there: &DomuSnapshot) -> bool {
-    flags.dry_run || there.capabilities().is_keyless()
+fn is_checked_here(context: Context<'_>, there: &DomuSnapshot) -> bool {
+    context.migrate_flags.dry_run || there.capabilities().is_keyless()
 }
 
 /// Checks the cold move to this host and does it. With `--dry-run` it only prints the steps.
@@ -126,14 +120,14 @@ fn fetch_cold(
     found: &DomuSearchResult<'_>,
     facts: &ReverseFacts<'_>,
 ) -> CommandResult {
-    let (flags, ignored) = (facts.flags, facts.ignored);
+    let ignored = facts.ignored;
     let (source, target) = source_and_target(context, facts.host_state, found)?;
-    let migration = migration_to_this_host(context, &source, facts.us, Transfer::Cold);
-    if flags.dry_run {
+    let migration = migration_to_this_host(context, &source, facts.us);
+    if context.migrate_flags.dry_run {
         return checks::dry_run(context, &source, Some(&target), &migration, ignored);
     }
     checks::check(context, &source, Some(&target), &migration, ignored)?;
-    let exit = cold::fetch(session, &found.peer, &source, &target, &migration, flags)?;
+    let exit = cold::fetch(session, &found.peer, &source, &target, &migration)?;
     // A third host that is declared dead counts as dead only while DRBD's bitmap UUID for it proves
     // that it has stayed away. The promotion here, or a resync, can rewrite that UUID, so the proof
     // is renewed. A live migration leaves this to its source.
@@ -148,27 +142,19 @@ fn fetch_live(
     found: &DomuSearchResult<'_>,
     facts: &ReverseFacts<'_>,
 ) -> CommandResult {
-    let (us, host_state, flags) = (facts.us, facts.host_state, facts.flags);
+    let (us, host_state) = (facts.us, facts.host_state);
     let (domu, there) = (&facts.here.domu, &found.there);
-    let options = peer_options::for_live_migration(
-        context,
-        host_state,
-        there,
-        facts.ignored,
-        flags.max_pause,
-    );
-    if is_checked_here(flags, there) {
+    let words = peer_options::write(context, host_state, there, facts.ignored);
+    if is_checked_here(context, there) {
         // The options are read as the peer will read them.
-        let checked = migrate_options::check_from_peer(there.toolstack, &options)
+        let (options, sent) = peer_options::read(there.toolstack, &words)
             .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
         let (source, target) = source_and_target(context, host_state, found)?;
-        let migration =
-            migration_to_this_host(context, &source, us, Transfer::Live).with_options(&checked);
-        let ignored = &checked.ignored_checks;
-        if flags.dry_run {
-            return checks::dry_run(context, &source, Some(&target), &migration, ignored);
+        let migration = migration_to_this_host(context, &source, us).with_options(&options);
+        if context.migrate_flags.dry_run {
+            return checks::dry_run(context, &source, Some(&target), &migration, &sent.ignore);
         }
-        checks::check(context, &source, Some(&target), &migration, ignored)?;
+        checks::check(context, &source, Some(&target), &migration, &sent.ignore)?;
     } else {
         // `checks` reports the plan for `--json`. Without a check here, no objection is known.
         let objections = &[];
@@ -178,26 +164,16 @@ fn fetch_live(
     let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
         .with_source(&there.host)
         .with_target(us);
-    let timeout = flags.live_timeout();
-    let fetched = fetch::fetch_live(session, facts.here, found, options, timeout, &mut recording);
+    let fetched = fetch::fetch_live(session, facts.here, found, &words, &mut recording);
     recording.end_with(fetched)
 }
 
 /// The migration by which this host, `us`, fetches the domU.
-fn migration_to_this_host(
-    context: Context<'_>,
-    source: &DomuSnapshot,
-    us: &HostName,
-    transfer: Transfer,
-) -> Migration {
+fn migration_to_this_host(context: Context<'_>, source: &DomuSnapshot, us: &HostName) -> Migration {
     let is_reverse = true;
-    Migration::planned(
-        source,
-        us,
-        is_reverse,
-        transfer,
-        Moment::from(context.system.now()),
-    )
+    let transfer = context.migrate_flags.transfer();
+    let now = Moment::from(context.system.now());
+    Migration::planned(source, us, is_reverse, transfer, now)
 }
 
 /// The snapshots of the source and the target for checking the migration to this host. The target's

@@ -12,7 +12,6 @@
 //!   `is_ended_by_us` is set both in this case and in the first.
 //! * It has failed. If it was `xl migrate` that failed, its log says more (`has_log`).
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, plan};
@@ -46,7 +45,6 @@ pub(super) fn send(
     there: Option<&DomuSnapshot>,
     migration: &Migration,
     options: &CheckedOptions,
-    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, us, domu, to) = (session.context, &here.host, &here.domu, &migration.to);
     let plan = plan::plan(here, there, migration);
@@ -74,7 +72,6 @@ pub(super) fn send(
             .filter(|_| context.asked_by.is_none())
             .and_then(|there| pause::max_pause_in_entry(context, there)),
         options,
-        flags,
     };
     let sent: TransferResult = transfer::run(session, here, &live_transfer, &mut progress);
     // The transport may slow the guest with a cap. It lifts that itself, unless it is killed.
@@ -183,7 +180,7 @@ fn note_transfer_in_history(
 ) {
     recording.note_pause(progress.pause);
     // The speed under a `--bwlimit` of this one command says nothing about later migrations.
-    if sent.is_ok() && context.wire.bwlimit.is_none() {
+    if sent.is_ok() && context.migrate_flags.wire.bwlimit.is_none() {
         recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
     }
     // If this program has ended the transfer because of a fault, such as a lost DRBD connection,

@@ -12,8 +12,7 @@
 
 mod live;
 
-use crate::cli::migrate::MigrateFlags;
-use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
+use crate::core::config::migrate_options::{BadOption, CheckedOptions};
 use crate::core::fleet::Namesake;
 use crate::core::fleet::running_twice_warning;
 use crate::core::migration::{Migration, Transfer, precheck};
@@ -26,7 +25,7 @@ use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::HostStateCache;
 use crate::migration::session::{BothSnapshots, Session};
-use crate::migration::{checks, cold, events, replicas, reverse, search, session};
+use crate::migration::{checks, cold, events, peer_options, replicas, reverse, search, session};
 use crate::msg;
 use crate::peer::PeerError;
 use crate::standby;
@@ -39,17 +38,16 @@ pub(crate) fn send(
     domu: &DomuName,
     to: &HostName,
     options: &CheckedOptions,
-    flags: &MigrateFlags,
 ) -> CommandResult {
     let mut session = start_session_to(context, &this_host.host, domu, to)?;
     session.known_host = Some(this_host);
-    let snapshots = inspect(&mut session, flags.transfer())?;
-    send_inspected(session, snapshots, to, options, flags)
+    let snapshots = inspect(&mut session)?;
+    send_inspected(session, snapshots, to, options)
 }
 
 /// Migrates the domU to the peer that has asked for it with `reverse`. `option_words` are the
-/// options that it has sent for `xl migrate`. The outer error is an option that a peer may not
-/// give; the inner result is that of the migration.
+/// options that it has sent. The outer error is an option that a peer may not give; the inner
+/// result is that of the migration.
 pub(crate) fn send_on_request(
     context: Context<'_>,
     us: &HostName,
@@ -58,21 +56,16 @@ pub(crate) fn send_on_request(
     option_words: &[String],
 ) -> Result<CommandResult, BadOption> {
     let inspected = start_session_to(context, us, domu, peer)
-        .and_then(|mut session| Ok((inspect(&mut session, Transfer::Live)?, session)));
-    let (snapshots, session) = match inspected {
+        .and_then(|mut session| Ok((inspect(&mut session)?, session)));
+    let (snapshots, mut session) = match inspected {
         Ok(inspected) => inspected,
         Err(failure) => return Ok(Err(failure)),
     };
     // The options depend on the toolstack, so they can only be checked after the inspection.
     let (here, _) = &snapshots;
-    let options = migrate_options::check_from_peer(here.toolstack, option_words)?;
-    Ok(send_inspected(
-        session,
-        snapshots,
-        peer,
-        &options,
-        &MigrateFlags::default(),
-    ))
+    let (options, flags) = peer_options::read(here.toolstack, option_words)?;
+    session.context.migrate_flags = &flags;
+    Ok(send_inspected(session, snapshots, peer, &options))
 }
 
 /// Takes the domU's lock for a migration from this host, `us`. Refuses if `to` is this host.
@@ -93,15 +86,12 @@ pub(super) fn start_session_to<'a>(
 }
 
 /// Inspects both hosts, with all that the checks need.
-pub(super) fn inspect(
-    session: &mut Session<'_>,
-    transfer: Transfer,
-) -> CommandResult<BothSnapshots> {
+pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots> {
     let (mut here, mut there) = session.inspect_both()?;
     let config_resources = here.resources_with_those_of_config();
     // A cold move starts the domU from its config, so the target has to show the resources of that
     // too, even those that the guest does not use at the moment.
-    if transfer == Transfer::Cold
+    if session.context.migrate_flags.cold
         && let Some(Ok(target)) = &there
         && config_resources
             .iter()
@@ -123,10 +113,9 @@ pub(super) fn send_inspected(
     (here, there): BothSnapshots,
     to: &HostName,
     options: &CheckedOptions,
-    flags: &MigrateFlags,
 ) -> CommandResult {
     let context = session.context;
-    let ignored = &[&flags.ignore[..], &options.ignored_checks].concat();
+    let ignored = &context.migrate_flags.ignore;
     let mut there = there
         .transpose()
         .map_err(|error| target_unreachable(&session, &here, to, error))?;
@@ -136,15 +125,14 @@ pub(super) fn send_inspected(
         return result;
     }
 
-    let migration =
-        planned_migration(context, &here, there.as_ref(), to, flags).with_options(options);
-    if flags.dry_run {
+    let migration = planned_migration(context, &here, there.as_ref(), to).with_options(options);
+    if context.migrate_flags.dry_run {
         return checks::dry_run(context, &here, there.as_ref(), &migration, ignored);
     }
     checks::check(context, &here, there.as_ref(), &migration, ignored)?;
     // A cold move needs the target's snapshot. Without a migration key, the checks have refused it.
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
-        let moved = cold::send(&mut session, &here, there, &migration, flags);
+        let moved = cold::send(&mut session, &here, there, &migration);
         // If a third host with the disks was declared dead, DRBD's bitmap UUID proves that it has
         // stayed away. A promotion or a resync can rewrite that UUID, so the proof is renewed.
         replicas::renew_absence_proofs(context.system, &here);
@@ -154,14 +142,7 @@ pub(super) fn send_inspected(
     if let Some(there) = &mut there {
         send_config_to_target(context, &here, there, to, ignored)?;
     }
-    live::send(
-        &mut session,
-        &here,
-        there.as_ref(),
-        &migration,
-        options,
-        flags,
-    )
+    live::send(&mut session, &here, there.as_ref(), &migration, options)
 }
 
 /// The result of the command if the domU has gone to the target before, so that there is nothing to
@@ -252,7 +233,6 @@ pub(crate) fn planned_migration(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     to: &HostName,
-    flags: &MigrateFlags,
 ) -> Migration {
     // A target that wants the domU back with `reverse` has the state entry `Returning`. If it
     // cannot be inspected, the test is whether the request has come from there.
@@ -263,9 +243,10 @@ pub(crate) fn planned_migration(
         None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
     };
     let now = Moment::from(context.system.now());
-    let mut migration = Migration::planned(here, to, is_reverse, flags.transfer(), now);
+    let transfer = context.migrate_flags.transfer();
+    let mut migration = Migration::planned(here, to, is_reverse, transfer, now);
     // `migrate ALL` passes the hidden option `--emptying` to each of its migrations.
-    migration.is_typed_migrate_all = flags.emptying;
+    migration.is_typed_migrate_all = context.migrate_flags.emptying;
     match there {
         Some(there) => migration.with_target(here, there),
         None => migration,

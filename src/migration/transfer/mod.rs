@@ -10,7 +10,6 @@
 mod monitor;
 mod progress_lines;
 
-use crate::cli::migrate::MigrateFlags;
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::settings::SettingsFile;
@@ -58,7 +57,6 @@ pub(crate) struct LiveTransfer<'o> {
     /// The `--max-pause` of the domU's entry on the target, which holds in both directions.
     pub max_pause_there: Option<MaxPause>,
     pub options: &'o CheckedOptions,
-    pub flags: &'o MigrateFlags,
 }
 
 /// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. Returns whether
@@ -93,7 +91,7 @@ pub(crate) fn run<'a>(
     hotplug_tasks::spawn_demote_after_migration(context, here);
     // A timeout cannot work with `xm`, because xend goes on without it.
     let is_xl = here.toolstack == Toolstack::Xl;
-    let timeout = transfer.flags.live_timeout();
+    let timeout = context.migrate_flags.live_timeout();
     let mut monitor = TransferMonitor::new(context, here, to, timeout.filter(|_| is_xl), progress);
     if timeout.is_some() && !is_xl {
         wire::warn_that_option_has_no_effect(context, "timeout");
@@ -121,7 +119,7 @@ fn own_transport(
 ) -> Option<String> {
     let context = session.context;
     let settings = settings::read(context, SettingsFile::Migrate);
-    let wire_options = context.wire.or(settings.wire);
+    let wire_options = context.migrate_flags.wire.or(settings.wire);
     let pause_limit = pause_limit(context, here, transfer, settings.max_pause);
     let is_xl = here.toolstack == Toolstack::Xl;
     let has_migration_key = session.peer.is_some();
@@ -142,9 +140,8 @@ fn own_transport(
 
 /// The limit on the guest's pause. `None` if there is none, or the domU has no running domain.
 ///
-/// The first limit that is set holds: that of the command line, of the options for `xl migrate`, of
-/// the table entry here, of the table entry on the target, and of the settings. At a `reverse`, the
-/// options are those of the host that has asked.
+/// The first limit that is set holds: that of the command line or of a peer's request, of the table
+/// entry here, of the table entry on the target, and of the settings.
 fn pause_limit(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -152,10 +149,9 @@ fn pause_limit(
     max_pause_of_settings: Option<MaxPause>,
 ) -> Option<TransportPauseLimit> {
     let max_pause_here = pause::max_pause_in_entry(context, here);
-    let max_pause = transfer
-        .flags
+    let max_pause = context
+        .migrate_flags
         .max_pause
-        .or(transfer.options.max_pause)
         .or(max_pause_here)
         .or(transfer.max_pause_there)
         .or(max_pause_of_settings)
@@ -164,7 +160,7 @@ fn pause_limit(
     let domain = &here.running_domain()?.domain;
     Some(TransportPauseLimit {
         max_pause,
-        never_cancel: transfer.flags.never_cancel,
+        never_cancel: context.migrate_flags.never_cancel,
         domid: domain.id,
         vcpus: domain.vcpus.unwrap_or(1),
     })

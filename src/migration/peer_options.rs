@@ -1,0 +1,160 @@
+//! The options in the request of a live `reverse`: the target writes them, and the sender reads them.
+//!
+//! They come from the command line and from the domU's table entry on the target. The options of
+//! that entry were written for migrating the domU away, and serve for its way back too.
+
+use crate::cli::migrate::MigrateFlags;
+use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
+use crate::core::host_facts::contact::Ability;
+use crate::core::pause::MaxPause;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::wire::options::WireOptions;
+use crate::core::words::advice::Advice;
+use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::xen::Toolstack;
+use crate::host::context::Context;
+use crate::host::observe::inspect::HostState;
+use crate::migration::wire;
+use crate::msg;
+use std::str::FromStr;
+
+/// The options that a request has. One that is added here has to be written and read.
+fn of_request(max_pause: Option<MaxPause>, ignore: &[Check], wire: WireOptions) -> MigrateFlags {
+    MigrateFlags {
+        max_pause,
+        ignore: ignore.to_vec(),
+        wire,
+        // The target takes care of these itself.
+        dry_run: false,
+        cold: false,
+        timeout: None,
+        reason: None,
+        // These are for a domU that has to leave its host.
+        never_cancel: false,
+        emptying: false,
+    }
+}
+
+/// The words for the peer: the toolstack's options, and ours as far as its version knows them.
+pub(super) fn write(
+    context: Context<'_>,
+    host_state: &HostState,
+    there: &DomuSnapshot,
+    ignored: &[Check],
+) -> Vec<String> {
+    let (typed, domu, peer) = (context.migrate_flags, &there.domu, there.capabilities());
+    let toolstack_words = toolstack_options(context, host_state, domu);
+    let max_pause = typed.max_pause.or(max_pause_of_entry(host_state, domu));
+    let mut flags = of_request(max_pause, ignored, typed.wire);
+    if !peer.supports(Ability::MaxPause) {
+        flags.max_pause = None;
+        if max_pause.and_then(MaxPause::limit).is_some() {
+            wire::warn_of_older_version(context, &there.host, "max-pause");
+        }
+    }
+    if !peer.supports(Ability::IgnoreOnReverse) {
+        flags.ignore.clear();
+        warn_of_older_ignore(context, &host_state.host, there, ignored);
+    }
+    // `fetch` warns of these, when the migration begins.
+    if !peer.supports(Ability::FramedStream) {
+        flags.wire = WireOptions::default();
+    }
+    [toolstack_words, flags.arguments()].concat()
+}
+
+/// Reads what [`write()`] has written: the options for the sender's `toolstack`, and ours.
+pub(super) fn read(
+    toolstack: Toolstack,
+    words: &[String],
+) -> Result<(CheckedOptions, MigrateFlags), BadOption> {
+    // A request may have some options that a table entry may not. The other words are checked like
+    // an entry, which also refuses one of these with an invalid value.
+    let mut wire = WireOptions::default();
+    let mut others = Vec::new();
+    for word in words {
+        if let Some(mode) = value_after("--compress=", word) {
+            wire.compress = Some(mode);
+        } else if let Some(rate) = value_after("--bwlimit=", word) {
+            wire.bwlimit = Some(rate);
+        } else {
+            others.push(word.clone());
+        }
+    }
+    let options = migrate_options::check_from_peer(toolstack, &others)?;
+    let flags = of_request(options.max_pause, &options.ignored_checks, wire);
+    Ok((options, flags))
+}
+
+fn value_after<T: FromStr>(prefix: &str, word: &str) -> Option<T> {
+    word.strip_prefix(prefix)?.parse().ok()
+}
+
+/// The options for the toolstack from the domU's table entry.
+///
+/// A peer accepts only some of the toolstack's options from another host. If the entry has any
+/// other, the toolstack's default options take the place of them all.
+fn toolstack_options(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Vec<String> {
+    let toolstack = host_state.toolstack;
+    let Some(entry) = host_state.table.entry(domu) else {
+        return migrate_options::default_options(toolstack);
+    };
+    // This is the check that the peer will make when it gets the options.
+    let bad = match migrate_options::check_from_peer(toolstack, &entry.options) {
+        Ok(checked) => return checked.words,
+        Err(bad) => bad,
+    };
+    // An option that is valid for a migration from here is no mistake, and gets no warning.
+    let is_valid_here = migrate_options::check(toolstack, &entry.options).is_ok();
+    if is_valid_here {
+        context.step(msg!("options of the entry are ignored: {}", bad));
+    } else {
+        context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
+    }
+    migrate_options::default_options(toolstack)
+}
+
+/// The `--max-pause` of the domU's table entry. It holds even if the other options are ignored.
+fn max_pause_of_entry(host_state: &HostState, domu: &DomuName) -> Option<MaxPause> {
+    let entry = host_state.table.entry(domu)?;
+    migrate_options::written_max_pause(&entry.options)?
+        .parse()
+        .ok()
+}
+
+/// Warns that the peer cannot be told to ignore a check. For the CPU check that needs no warning,
+/// because such a version does not compare CPUs.
+fn warn_of_older_ignore(
+    context: Context<'_>,
+    to: &HostName,
+    there: &DomuSnapshot,
+    ignored: &[Check],
+) {
+    if let Some(check) = ignored.iter().find(|check| **check != Check::Cpu) {
+        let domu = &there.domu;
+        let command = format!("{} --ignore {check}", OwnCommand::Migrate { domu, to });
+        context.warn(msg!(
+            "Warning: the xen-migrate of {} is too old for reverse --ignore.\n  {}",
+            there.host,
+            Advice::If(msg!("it refuses"), command).on(&there.host)
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_of_a_request_are_read_and_written_alike() {
+        let words = "--live --max-pause=1s --ignore=cpu --compress=never --bwlimit=5M";
+        let words = Vec::from_iter(words.split(' ').map(String::from));
+        let (options, flags) = read(Toolstack::Xl, &words).unwrap();
+        assert_eq!([options.words, flags.arguments()].concat(), words);
+        for bad in ["--compress=zip", "compress=never", "--cold"] {
+            assert!(read(Toolstack::Xl, &[bad.to_string()]).is_err(), "{bad}");
+        }
+    }
+}
