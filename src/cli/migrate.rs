@@ -231,6 +231,24 @@ impl MigrateFlags {
         words.extend(emptying.then(|| "--emptying".to_string()));
         words
     }
+
+    /// The options that a command in advice repeats, each after a space.
+    pub(crate) fn repeated_in_advice(&self) -> String {
+        let MigrateFlags {
+            cold,
+            // Each piece of advice decides on these two itself.
+            dry_run: _,
+            ignore: _,
+            // These only tune a migration.
+            timeout: _,
+            max_pause: _,
+            never_cancel: _,
+            emptying: _,
+            reason: _,
+            wire: _,
+        } = self;
+        String::from(if *cold { " --cold" } else { "" })
+    }
 }
 
 fn check_to_ignore(word: &str) -> Result<Check, BadValue> {

@@ -138,7 +138,7 @@ fn advice_for_unlisted_target(
             domu,
             to,
             is_dry_run: context.migrate_flags.dry_run,
-            is_cold: context.migrate_flags.cold,
+            options: &context.migrate_flags.repeated_in_advice(),
         };
         return fleet::advice_through_home(context, home, way);
     }

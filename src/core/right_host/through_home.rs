@@ -15,7 +15,8 @@ pub(crate) struct WayThroughHome<'a> {
     pub domu: &'a DomuName,
     pub to: &'a HostName,
     pub is_dry_run: bool,
-    pub is_cold: bool,
+    /// The options for both commands, each after a space.
+    pub options: &'a str,
 }
 
 impl WayThroughHome<'_> {
@@ -42,12 +43,12 @@ impl WayThroughHome<'_> {
 
     /// What to type at the home. A dry run can only show the first of the two migrations.
     pub(crate) fn commands(&self) -> Advice {
-        let cold = if self.is_cold { " --cold" } else { "" };
-        let (domu, reverse) = (self.domu, OwnCommand::Reverse(self.domu));
+        let (domu, options) = (self.domu, self.options);
+        let reverse = OwnCommand::Reverse(domu);
         if self.is_dry_run {
-            return Advice::See(format!("{reverse}{cold} --dry-run"));
+            return Advice::See(format!("{reverse}{options} --dry-run"));
         }
         let migrate = OwnCommand::Migrate { domu, to: self.to };
-        Advice::Fix(format!("{reverse}{cold} && {migrate}{cold}"))
+        Advice::Fix(format!("{reverse}{options} && {migrate}{options}"))
     }
 }

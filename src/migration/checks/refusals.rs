@@ -4,8 +4,8 @@
 
 use crate::core::batch::BlockedDomu;
 use crate::core::host_facts::contact::Ability;
+use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
-use crate::core::migration::{Migration, Transfer};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
@@ -66,7 +66,7 @@ pub(super) fn refusal_with_hints(
     let mut failure = refusal(context, domu, &migration.to, objections);
     if can_advise_ignoring(context, target) {
         failure.append_text(if migration.is_reverse {
-            ignore_hint_for_reverse(domu, migration, ignored, objections)
+            ignore_hint_for_reverse(context, domu, migration, ignored, objections)
         } else {
             precheck::ignore_hint(objections)
         });
@@ -88,6 +88,7 @@ fn can_advise_ignoring(context: Context<'_>, target: Option<&DomuSnapshot>) -> b
 /// cannot be ignored. The command is spelled in full, because the reader may have typed
 /// `rebalance`, which has no `--ignore`.
 fn ignore_hint_for_reverse(
+    context: Context<'_>,
     domu: &DomuName,
     migration: &Migration,
     ignored: &[Check],
@@ -97,9 +98,7 @@ fn ignore_hint_for_reverse(
         return Message::default();
     };
     let mut command = OwnCommand::Reverse(domu).to_string();
-    if migration.transfer == Transfer::Cold {
-        command += " --cold";
-    }
+    command += &context.migrate_flags.repeated_in_advice();
     for check in unique(ignored.iter().chain(&checks)) {
         command += &format!(" --ignore {check}");
     }
