@@ -18,14 +18,11 @@ use crate::core::start::StartFacts;
 use crate::core::storage::shared_resources_of;
 use crate::core::words::names::HostName;
 
-/// Whether the host behind this link need not answer before a start.
+/// Whether the host behind this link, which is a connected Secondary, need not answer before a start.
 pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     let Some(host) = link.host() else {
         return false;
     };
-    if !link.is_secondary() {
-        return false;
-    }
     let mut shared = shared_resources_of(facts.disks).into_iter();
     let has_no_third_host = shared.all(|name| {
         facts
