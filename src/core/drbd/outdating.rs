@@ -197,3 +197,24 @@ impl OutdateRequest {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::{Connection, testing};
+
+    #[test]
+    fn a_replica_that_has_outdated_the_asker_does_not_yield_to_its_bid() {
+        let request = OutdateRequest::from_words("bid", &["r0/8/"]).unwrap();
+        let hosts = (&"beta".parse().unwrap(), &"alpha".parse().unwrap());
+        let configured = [testing::configured("r0", &["alpha"])];
+        let mut replicas = [testing::healthy("r0", "alpha")];
+        replicas[0].data_generation = request.generations.values().next().cloned();
+        replicas[0].peers[0].connection = Connection::Connecting;
+        for (disk, yields) in [(Disk::Consistent, true), (Disk::Outdated, false)] {
+            replicas[0].peers[0].volumes[0].disk = disk;
+            let answer = request.resources_to_outdate(hosts, &replicas, &configured, false);
+            assert_eq!(answer.is_ok(), yields);
+        }
+    }
+}

@@ -331,6 +331,22 @@ mod tests {
     }
 
     #[test]
+    fn a_home_boots_its_domu_for_a_host_outside_its_entry_only_if_it_has_asked() {
+        let mut here = home();
+        here.table_hosts = Some(vec!["dom0-c".parse().unwrap()]);
+        for (state, may_boot) in [
+            (MigrationState::Arriving, false),
+            (MigrationState::Returning, true),
+        ] {
+            here.state_entry = Some(StateEntry {
+                home: None,
+                ..state_entry(state)
+            });
+            assert_eq!(permitted(&here, "dom0-a").contains("boot"), may_boot);
+        }
+    }
+
+    #[test]
     fn the_source_believes_a_cold_move_when_drbd_shows_it() {
         let mut here = standby();
         here.state_entry = Some(state_entry(MigrationState::Leaving));

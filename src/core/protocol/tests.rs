@@ -149,6 +149,7 @@ fn anything_else_is_refused() {
         "xen-migrate/1 outdate all",
         "xen-migrate/1 outdate-if bid",
         "xen-migrate/1 outdate-if older r0//6",
+        "xen-migrate/1 outdate-if older r0/8",
         "xen-migrate/1 outdate-if always r0/8/6",
         "xen-migrate/1 do web",
         "xen-migrate/1 survey web=r0,",
