@@ -7,6 +7,7 @@ use super::edit::FileText;
 use super::grow;
 use super::job::{DiskJob, DiskWork, NextStep, Relocation};
 use super::new_replica::{await_resync, connect_tasks};
+use super::permit::{DiskCopy, Doubt, may_give_up};
 use super::plan::only_disk_called;
 use super::relocate::drop_old_peer;
 use super::removal::Removal;
@@ -184,6 +185,23 @@ fn the_old_peer_is_not_dropped_while_it_is_connected() {
     assert!(drop_old_peer(&web, &beta, &source).is_err());
     source.replicas[0].peers[0].connection = Connection::StandAlone;
     assert!(drop_old_peer(&web, &beta, &source).is_ok());
+}
+
+#[test]
+fn a_release_without_records_vouches_only_for_an_outdated_peer() {
+    let (job, mut survey, beta) = (rebuild_on_beta(), pair(), host("beta").host);
+    survey.hosts.pop();
+    for (disk, doubt) in [
+        (Disk::Unknown, Some(Doubt::MayBeNewer)),
+        (Disk::Outdated, None),
+    ] {
+        let mut replica = healthy("web", "beta");
+        replica.peers[0].connection = Connection::Connecting;
+        replica.peers[0].volumes[0].disk = disk;
+        survey.hosts[0].replicas = vec![replica];
+        let copy = DiskCopy::leaving(&job, &beta, &survey);
+        assert_eq!(may_give_up(&copy, &survey).err(), doubt);
+    }
 }
 
 #[test]

@@ -156,6 +156,7 @@ pub(crate) fn has_nothing_to_lose(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::policies::SplitBrainPolicies;
     use crate::core::drbd::{Connection, Role};
     use crate::core::migration::testing::pair;
 
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn every_doubt_leaves_it_to_a_person() {
         type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
-        let cases: [Spoil; 8] = [
+        let cases: [Spoil; 10] = [
             |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(4),
             |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = None,
             |_, taker| taker.replicas[0].replica.volumes[0].disk = Disk::Diskless,
@@ -192,6 +193,11 @@ mod tests {
             |_, taker| taker.read_errors = vec!["xl list failed".into()],
             |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Outdated,
             |keeper, _| keeper.replicas[0].replica.volumes[0].quorum = Some(false),
+            |_, taker| {
+                let policies = SplitBrainPolicies::read(|_| Some("call-pri-lost-after-sb"));
+                taker.replicas[0].policies.push(policies)
+            },
+            |_, taker| taker.replicas[0].replica.peers[0].role = Role::Primary,
         ];
         for (n, spoil) in cases.into_iter().enumerate() {
             let [mut keeper, mut taker] = disconnected();

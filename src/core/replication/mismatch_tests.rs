@@ -129,6 +129,11 @@ fn a_write_that_reached_one_disk_is_never_overwritten() {
     assert!(three.mismatches()[0].has_missed_writes_on(&three.hosts[0]));
     three.promote(0);
     assert_eq!(three.repairs(), ["c?a"]);
+    for primary in [0, 2] {
+        three.promote(primary);
+        let note = three.mismatches()[0].note(&"web".parse().unwrap());
+        assert!(matches!(note.advice[..], [Advice::Do(_)]), "{note:?}");
+    }
 }
 
 #[test]

@@ -54,9 +54,10 @@ fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
     assert!(keep::plan(&ends[0], &ends[..1]).is_err(), "not seen");
 
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
-    let cases: [Spoil; 4] = [
+    let cases: [Spoil; 5] = [
         |_, loser| loser.read_errors = vec!["xl list failed".into()],
         |keeper, loser| loser.domains = keeper.domains.clone(),
+        |keeper, _| keeper.replicas[0].options = Some(dual_primary()),
         |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Inconsistent,
         |_, loser| loser.guests_while_disconnected = [("r0".parse().unwrap(), vec![])].into(),
     ];
@@ -215,4 +216,16 @@ fn if_no_peer_has_the_name_of_the_other_host_any_may_be_meant() {
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
     assert!(is_standalone(&here.replicas[0], &there.host));
     assert!(!is_connected(&here.replicas[0], &there.host));
+}
+
+#[test]
+fn the_cleanup_treats_a_resource_below_other_guests_as_shared() {
+    let (mut here, mut there) = three_replicas();
+    let name = here.replicas[0].replica.resource.clone();
+    here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
+    there.guests_while_disconnected = [(name.clone(), vec![])].into();
+    let shared = as_shared_split(&name, &[&here, &there]);
+    assert_eq!(disconnected_third_problem(&name, &here, &there), shared);
+    let between = split_between_two(&here.replicas[0], &here, Some(&there), None);
+    assert_eq!(Some(between), shared);
 }
