@@ -150,19 +150,14 @@ impl Cleanup<'_> {
         if third_primary(here, there).is_some() {
             return;
         }
-        let (is_live_here, is_live_there) = (has_live_domain(here), has_live_domain(there));
         // A peer without an entry would refuse to demote (see `authorize::permit`).
-        if !is_live_there && there.state_entry.is_some() {
+        if !has_live_domain(there) && there.state_entry.is_some() {
             self.add_steps(demote_steps(Side::There, there));
         }
-        if !is_live_here {
+        if !has_live_domain(here) {
             self.add_steps(demote_steps(Side::Here, here));
         }
-        // Dual-primary mode cannot end while both hosts stay Primary, each for its own domain.
-        let both_primary = primaries(there).any(|name| primaries(here).any(|other| other == name));
-        if both_primary && is_live_here && is_live_there {
-            return;
-        }
+        // At most one host stays Primary: with a domain on each, the outcome is another one.
         self.restore_options();
     }
 
