@@ -218,6 +218,16 @@ mod tests {
     }
 
     #[test]
+    fn an_older_target_checks_a_shared_resource_like_an_own_one() {
+        let (mut here, mut there) = pair();
+        here.disks.to_mut().push(shared_disk("big"));
+        there.version = "0.2.0".into();
+        let checks = receive_checks(&here, &there);
+        assert!(checks.must_be_primary.contains(&"big".parse().unwrap()));
+        assert!(checks.shared_resources.is_empty());
+    }
+
+    #[test]
     fn with_xend_a_phy_disk_is_promoted_before_the_migration() {
         let (mut here, there) = pair();
         here.disks.to_mut()[0].promoter = Promoter::Nobody;

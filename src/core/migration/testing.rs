@@ -8,7 +8,7 @@ use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::Migration;
 use crate::core::snapshot::*;
-use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::storage::{DiskSnapshot, DiskStack, Promoter};
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::names::join;
 use crate::core::words::xen::*;
@@ -79,6 +79,21 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
         promoter: Promoter::HotplugScript,
         writable: true,
         cdrom: false,
+    }
+}
+
+/// A logical volume on this shared resource.
+pub(crate) fn shared_disk(resource: &str) -> DiskSnapshot {
+    let stack = Some(DiskStack {
+        resources: vec![resource.parse().unwrap()],
+        identity: "x".into(),
+        extent: Default::default(),
+        sectors: None,
+        exclusive: None,
+    });
+    DiskSnapshot {
+        stack,
+        ..disk(None)
     }
 }
 

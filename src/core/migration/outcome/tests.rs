@@ -153,6 +153,10 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
     let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
     assert_eq!(words(&s.steps), ["There: close=r0", "Here: close=r0"]);
+    let mut third = replica(Role::Secondary, Role::Primary).replica.peers;
+    third[0].name = "dom0-c".into();
+    there.replicas[0].replica.peers.extend(third);
+    assert_eq!(settle_both(&here, &there).steps, [], "a third is Primary");
 
     let (mut here, mut there) = both_secondary();
     here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
@@ -279,6 +283,20 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
     assert_eq!(reported.pending.len(), 1, "the options wait for the peer");
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     assert_eq!(settle_alone(&here).outcome, Outcome::Stayed(None));
+}
+
+#[test]
+fn nothing_is_settled_while_the_source_may_still_send() {
+    let is_waiting =
+        |s: Settlement| matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty();
+    let (mut here, there) = migrating();
+    here.domains = vec![copy(DomainNameKind::Plain, "-b----")];
+    here.domu_lock_holder = Some(LockHolder::running("pid 1"));
+    assert!(is_waiting(settle_both(&here, &there)));
+    assert!(is_waiting(settle_alone(&here)));
+    (here.toolstack, here.domu_lock_holder) = (Toolstack::Xm, None);
+    here.domains = vec![copy(DomainNameKind::Migrating, "-b----")];
+    assert!(is_waiting(settle_alone(&here)));
 }
 
 #[test]
@@ -592,6 +610,8 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
             assert!(!s.advice.is_empty() && s.steps.is_empty(), "{}", case())
         }
         Outcome::RunsNowhere(_) => {
+            let is_empty = |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
+            assert!(is_empty(here) || is_empty(there), "{}", case());
             let harmless = |s: &Step| {
                 matches!(
                     s.action,

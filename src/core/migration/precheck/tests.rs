@@ -26,7 +26,11 @@ fn a_healthy_pair_passes_all_checks() {
 #[test]
 fn each_problem_fails_its_check() {
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
-    let cases: [(&str, Check, Spoil); 28] = [
+    let cases: [(&str, Check, Spoil); 30] = [
+        ("vNUMA", Check::Devices, |h, _| h.needs.vnuma = true),
+        ("which DRBD", Check::DualPrimary, |h, _| {
+            h.drbd_version = None
+        }),
         ("not here", Check::Domu, |h, _| h.domains.clear()),
         ("paused", Check::Domu, |h, _| {
             h.domains[0].domain.state = state("--p---")
@@ -164,6 +168,8 @@ fn drbd_must_be_healthy_on_both_hosts() {
         },
         |r: &mut ResourceSnapshot| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
         |r: &mut ResourceSnapshot| r.replica.volumes[0].disk = Disk::Inconsistent,
+        |r: &mut ResourceSnapshot| r.replica.volumes[0].quorum = Some(false),
+        |r: &mut ResourceSnapshot| r.replica.unrecognized_line = Some("exists twin".into()),
         |r: &mut ResourceSnapshot| r.replica.volumes.clear(),
         |r: &mut ResourceSnapshot| r.replica.peers.clear(),
         |r: &mut ResourceSnapshot| r.replica.role = Role::Other("Tertiary".into()),
@@ -180,6 +186,15 @@ fn drbd_must_be_healthy_on_both_hosts() {
     there.replicas[0].replica.volumes[0].disk = Disk::Diskless;
     assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
     there.replicas.clear();
+    assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
+}
+
+#[test]
+fn the_target_shows_the_shared_resources_of_an_older_source() {
+    let (mut here, mut there) = pair();
+    there.disks.to_mut().push(shared_disk("r0"));
+    there.shared_replicas = vec![replica(Role::Secondary, Role::Primary)];
+    here.version = "0.2.0".into();
     assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
 }
 

@@ -382,6 +382,15 @@ mod tests {
     }
 
     #[test]
+    fn an_older_target_would_not_start_a_visitor_that_its_table_sends_elsewhere() {
+        let mut both = hosts();
+        both.1.table_hosts = Some(vec!["dom0-c".parse().unwrap()]);
+        assert_eq!(failed_checks(&both), []);
+        both.1.version = "0.2.0".into();
+        assert!(failed_checks(&both).contains(&Check::Host));
+    }
+
+    #[test]
     fn both_hosts_must_be_able_to_start_it() {
         let cases: [(Spoil, Check); 8] = [
             (
