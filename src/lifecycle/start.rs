@@ -5,7 +5,7 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{Domu, Fleet, Trait};
 use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::placement::HostRecords;
@@ -146,7 +146,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     let (here, problems) = (domu.here(), domu.problems_in_order());
     // The gate only sees that the resource is Primary, and advises to demote it in vain.
     if failure.exit == Exit::Refused
-        && let Some(found) = problems.iter().find(|it| it.problem.is_disk_held())
+        && let Some(found) = problems.iter().find(|it| it.problem.has(Trait::DiskHeld))
     {
         return single::not_started_for(name, Exit::Refused, found.note(here.host));
     }

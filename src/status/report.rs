@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{
-    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Verdict, join_by_cause,
+    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Trait, Verdict, join_by_cause,
 };
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::{HostProblem, ProblemKind};
@@ -175,7 +175,7 @@ impl ProblemReport {
         for found in problems {
             let mut verdict = Verdict::Down;
             if let Some(domu) = self.domus.iter_mut().find(|it| it.name == found.domu) {
-                domu.is_outage_told |= found.problem.tells_of_outage();
+                domu.is_outage_told |= found.problem.has(Trait::Outage);
                 verdict = domu.verdict;
             }
             let entry = found.diagnostic(verdict, reader);

@@ -1,8 +1,7 @@
 //! Joins the problems that have one cause, so that `status --fleet` reports each cause once, with
 //! one fix.
 
-use super::problem::LinkFix;
-use super::{DomuProblem, Problem};
+use super::problem::{DomuProblem, PeerName};
 
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -26,6 +25,17 @@ pub(crate) enum Cause {
     FailoverObstacle(Note),
 }
 
+/// A [`Cause`] as the host with the problem sees it.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum SeenCause<'a> {
+    FailedDisk,
+    FailedDiskOf(&'a PeerName),
+    DrbdDown,
+    LostLink(&'a PeerName),
+    StartedAway,
+    WaitsFor(&'a HostName),
+}
+
 /// A problem, with its cause if that is one of [`Cause`], and the resource that it concerns.
 #[derive(Debug, Clone)]
 pub(crate) struct CausedProblem {
@@ -43,32 +53,21 @@ impl DomuProblem {
             return None;
         }
         let host = self.host.clone();
-        Some(match &self.problem {
-            Problem::LocalDiskFailed { resource, .. } => {
-                (Cause::FailedDisks(host), Some(resource.clone()))
-            }
-            Problem::PeerDiskFailed { resource, peer, .. } => (
-                Cause::FailedDisks(peer.host.clone()?),
-                Some(resource.clone()),
-            ),
-            Problem::DrbdDown(resource) => (Cause::DrbdDown(host), Some(resource.clone())),
-            Problem::NotConnected {
-                peer,
-                fix: LinkFix::RepairLink,
-                ..
-            } => {
+        let traits = self.problem.traits();
+        let cause = match traits.cause? {
+            SeenCause::FailedDisk => Cause::FailedDisks(host),
+            SeenCause::FailedDiskOf(peer) => Cause::FailedDisks(peer.host.clone()?),
+            SeenCause::DrbdDown => Cause::DrbdDown(host),
+            SeenCause::LostLink(peer) => {
                 let mut ends = [host, peer.host.clone()?];
                 ends.sort();
-                (Cause::LostLink(ends), None)
+                Cause::LostLink(ends)
             }
-            Problem::StartedElsewhere => (Cause::AwayFromHome, None),
-            Problem::PeerNotNotified(absent)
-            | Problem::CleanupPending {
-                waits_for: Some(absent),
-                ..
-            } => (Cause::WaitsFor(absent.clone()), None),
-            _ => return None,
-        })
+            SeenCause::StartedAway => Cause::AwayFromHome,
+            SeenCause::WaitsFor(absent) => Cause::WaitsFor(absent.clone()),
+        };
+        let resource = traits.resource_to_attach.or(traits.resource_to_connect);
+        Some((cause, resource.cloned()))
     }
 }
 

@@ -28,7 +28,7 @@
 //! | which problems have one cause | [`Cause`] | `causes.rs` |
 //! | whether it is down | [`Verdict`] | `verdict.rs` |
 //! | which disks a missing host was using | [`Fleet::unclaimed_disk_problems`] | `last_use.rs` |
-//! | how urgent it is | [`Problem::severity`] | `severity.rs` |
+//! | how urgent it is, and how it is treated | [`Problem::traits`] | `problem_traits.rs`, `severity.rs` |
 //! | which problem gets the command | [`Domu::problems_in_order`] | `order.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
@@ -70,6 +70,7 @@ mod orphans;
 mod power_off;
 mod problem;
 mod problem_advice;
+mod problem_traits;
 mod quorum;
 mod readiness;
 mod recovery;
@@ -107,6 +108,7 @@ pub use orphans::Orphan;
 pub(crate) use orphans::{Orphans, PlanLimits, RoomPlan};
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
+pub(crate) use problem_traits::Trait;
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};

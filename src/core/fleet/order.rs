@@ -4,10 +4,9 @@
 //! A disk job or a missing host has its place in that order too, but its command is on the line of
 //! a host.
 
-use super::problem::{DomuProblem, LinkFix, PrimaryFix, Problem};
-use super::{Domu, DomuOnHost, Location, Verdict};
+use super::problem::{DomuProblem, Problem};
+use super::{Domu, DomuOnHost, Location};
 use crate::core::words::advice::Advice;
-use crate::core::words::diagnostic::Severity;
 use std::mem::discriminant;
 
 /// What comes before a problem, and has the command in its place.
@@ -20,7 +19,7 @@ pub(super) enum Precedent {
 
 /// The most urgent comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Urgency {
+pub(super) enum Urgency {
     DataInDanger,
     UnfinishedMigration,
     DiskNotFree,
@@ -29,41 +28,6 @@ enum Urgency {
     StopMark,
     Other,
     AwayFromHome,
-}
-
-impl Problem {
-    fn urgency(&self) -> Urgency {
-        match self {
-            Problem::VisitorGone(_)
-            | Problem::CleanupPending {
-                waits_for: Some(_), ..
-            } => Urgency::StateEntry,
-            Problem::PeerNotNotified(_)
-            | Problem::NoUplink { .. }
-            | Problem::NotConnected {
-                fix: LinkFix::RepairLink | LinkFix::Rebuild(..) | LinkFix::Nothing,
-                ..
-            } => Urgency::Other,
-            Problem::NotConnected { .. } => Urgency::Down,
-            // The `recover` of a pending cleanup demotes it too, and tells if it is held open.
-            Problem::DualPrimary(_, PrimaryFix::DemoteHere) => Urgency::DiskNotFree,
-            Problem::LockHolderSuspended(..) => Urgency::UnfinishedMigration,
-            Problem::MissedStop(_)
-            | Problem::MissedStart { .. }
-            | Problem::DamagedStopMark(..)
-            | Problem::RunningButKeptOff => Urgency::StopMark,
-            Problem::StartedElsewhere | Problem::RehomedWhileAway { .. } => Urgency::AwayFromHome,
-            // These are critical even while the domU runs.
-            _ if self.severity(Verdict::Running) == Severity::Critical => Urgency::DataInDanger,
-            _ if self.needs_recover() => Urgency::UnfinishedMigration,
-            Problem::DrbdDown(_)
-            | Problem::DiskLate(..)
-            | Problem::PrimaryWithoutDomu(..)
-            | Problem::DiskUsedBy(..) => Urgency::DiskNotFree,
-            _ if self.tells_of_outage() => Urgency::Down,
-            _ => Urgency::Other,
-        }
-    }
 }
 
 impl DomuProblem {
@@ -77,10 +41,10 @@ impl Domu<'_> {
     /// one.
     pub(crate) fn problems_in_order(&self) -> Vec<DomuProblem> {
         let mut problems = self.problems();
-        problems.sort_by_key(|found| found.problem.urgency());
+        problems.sort_by_key(|found| found.problem.traits().urgency);
         let mut first = None;
         for found in problems.iter_mut().filter(|found| found.has_command()) {
-            let kind = (found.problem.urgency(), discriminant(&found.problem));
+            let kind = (found.problem.traits().urgency, discriminant(&found.problem));
             if *first.get_or_insert(kind) != kind {
                 found.deferred_to = Some(Precedent::OtherProblem);
             }

@@ -1,11 +1,12 @@
 //! What can be wrong with a domU, as `status` reports it: the kinds of [`Problem`], and the message
-//! for each. Other files of this folder find them, and `problem_advice.rs` has the advice.
+//! for each. Other files of this folder find them. `problem_traits.rs` classifies them, and
+//! `problem_advice.rs` has the advice.
 //!
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
-use super::Namesake;
 use super::order::Precedent;
+use super::{Namesake, Trait};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -324,64 +325,12 @@ pub enum LinkFix {
 }
 
 impl Problem {
-    /// Whether the problem says no more than that the domU is not running.
-    pub(crate) fn is_only_a_stop(&self) -> bool {
-        matches!(
-            self,
-            Problem::Stopped
-                | Problem::NotFound
-                | Problem::NotRunningHere
-                | Problem::CannotStart(_)
-                | Problem::StoppedAway(..)
-                | Problem::StoppedOrRebootingAway(..)
-                | Problem::VisitorGone(_)
-        )
-    }
-
-    /// Whether `recover` solves the problem, or says how. Until then a migration would be refused.
     pub(crate) fn needs_recover(&self) -> bool {
-        matches!(
-            self,
-            Problem::CleanupPending { .. }
-                | Problem::PeerNotNotified(_)
-                | Problem::LeftoverCpuCap
-                | Problem::ProbablyRunningTwice(_)
-                | Problem::MayRunTwice(_)
-                | Problem::SharedSplit(_)
-                | Problem::SecondDomain(_)
-                | Problem::Interrupted(..)
-                | Problem::RunsHereButRecordedOn(_)
-                | Problem::ReturnedHomeUnrecorded { .. }
-                | Problem::OutdatedEntry(_)
-                | Problem::RehomedWhileAway { .. }
-                | Problem::VisitorGone(_)
-                | Problem::LeftoverDomain(_)
-                | Problem::MigrateProcessKilled
-                | Problem::PrimaryWithoutDomu(_, PrimaryFix::Recover)
-                | Problem::DualPrimary(_, PrimaryFix::Recover)
-                | Problem::StandAlone
-                | Problem::StandAloneAfterMigration
-        )
+        self.has(Trait::Recover)
     }
 
-    /// Whether the domU or its resync stands still, and waiting does not help.
     pub(crate) fn is_hang(&self) -> bool {
-        matches!(
-            self,
-            Problem::NoQuorum { .. }
-                | Problem::IoSuspended(..)
-                | Problem::NoDiskReached(..)
-                | Problem::ResyncStalled(..)
-        )
-    }
-
-    /// Whether another domain has a disk of the domU open, as after a rename.
-    pub(crate) fn is_disk_held(&self) -> bool {
-        matches!(
-            self,
-            Problem::DiskUsedBy(..)
-                | Problem::PrimaryWithoutDomu(_, PrimaryFix::AwaitNamelessDomain)
-        )
+        self.has(Trait::Hang)
     }
 
     pub(crate) fn is_running_twice(&self) -> bool {
@@ -390,36 +339,12 @@ impl Problem {
             Problem::RunningTwice(_) | Problem::SeenTwiceWhileMigrating(_)
         )
     }
-
-    /// Whether the problem's text reads the same on every host, so that it needs no host's name in
-    /// front of it.
-    fn reads_the_same_everywhere(&self) -> bool {
-        self.is_running_twice()
-            || matches!(
-                self,
-                Problem::SecondDomain(_)
-                    | Problem::TwoHomes(..)
-                    | Problem::Namesake(_)
-                    | Problem::StartedElsewhere
-                    | Problem::RehomedWhileAway { .. }
-                    | Problem::MissedStop(_)
-                    | Problem::MissedStart { .. }
-                    | Problem::Stopped
-                    | Problem::StoppedWithOlderDisk { .. }
-                    | Problem::StoppedOnOldData(_)
-                    | Problem::StoppedAway(..)
-                    | Problem::OutdatedEntry(_)
-                    | Problem::SharedSplit(_)
-                    | Problem::SharedNotPromoted(..)
-                    | Problem::NoUplink { .. }
-            )
-    }
 }
 
 impl DomuProblem {
     /// The problem with its advice, for a person who reads it on the host `reader`.
     pub fn note(&self, reader: &HostName) -> Note {
-        let what = if self.host.same_host(reader) || self.problem.reads_the_same_everywhere() {
+        let what = if self.host.same_host(reader) || self.problem.has(Trait::SameEverywhere) {
             self.what()
         } else {
             msg!("{}: {}", self.host, self.what())

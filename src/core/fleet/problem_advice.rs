@@ -19,34 +19,6 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
-impl Problem {
-    /// The resource that the advice for this problem connects. `Domu::problem_on` asks whether that
-    /// is safe, and keeps the answer in `DomuProblem::connect_refusal`.
-    pub(super) fn resource_to_connect(&self) -> Option<&ResourceName> {
-        match self {
-            Problem::DrbdDown(name)
-            | Problem::TiebreakerStandAlone(name, _)
-            | Problem::DualPrimaryLeftEnabled(name)
-            | Problem::NotAdjusted(name, _) => Some(name),
-            _ => None,
-        }
-    }
-
-    /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` asks
-    /// whether that disk lies between two replicas that are disconnected from each other, and keeps
-    /// the answer in `DomuProblem::would_bridge_a_split`.
-    pub(super) fn resource_to_attach(&self) -> Option<&ResourceName> {
-        match self {
-            Problem::LocalDiskFailed { resource, .. }
-            | Problem::PeerDiskFailed { resource, .. }
-            | Problem::DiskLate(resource, _)
-            | Problem::NoDiskLeft(resource)
-            | Problem::OnlyOlderDisk { resource, .. } => Some(resource),
-            _ => None,
-        }
-    }
-}
-
 impl DomuProblem {
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {

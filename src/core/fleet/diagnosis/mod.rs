@@ -25,6 +25,7 @@ mod stop_marks;
 
 pub(crate) use domains::running_twice_warning;
 
+use super::Trait;
 use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
@@ -138,7 +139,7 @@ impl<'a> Domu<'a> {
         problems.extend(self.absence_problem(on));
         // It is no problem that a domU is down if an operator may have stopped it.
         if self.may_be_kept_off() {
-            problems.retain(|problem| !problem.is_only_a_stop());
+            problems.retain(|problem| !problem.has(Trait::OnlyAStop));
         }
         if on.running_domain().is_some() && (self.is_kept_off() || on.is_kept_off()) {
             problems.push(Problem::RunningButKeptOff);
@@ -211,13 +212,14 @@ impl<'a> Domu<'a> {
     /// Wraps a problem that was found on one host, with the facts that its advice needs.
     pub(crate) fn problem_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
         let problem = self.late_disk_behind(on, &problem).unwrap_or(problem);
+        let traits = problem.traits();
         // Some problems advise to connect a resource, or to attach a disk. That may not be safe.
-        let connect_refusal = problem.resource_to_connect().and_then(|name| {
+        let connect_refusal = traits.resource_to_connect.and_then(|name| {
             let disk = on.disk(name)?;
             connect::may_adjust(disk.configured?, Some(disk.replica)).err()
         });
-        let would_bridge_a_split = problem
-            .resource_to_attach()
+        let would_bridge_a_split = traits
+            .resource_to_attach
             .is_some_and(|name| self.has_failed_disk_between_sides(name));
         DomuProblem {
             how_to_recover: self.how_to_recover(on, &problem),
