@@ -60,6 +60,41 @@ impl DiskDoubt {
         matches!(self, DiskDoubt::OldData(_) | DiskDoubt::Outdated(_))
     }
 
+    /// The refusal of a start because of this doubt.
+    pub(crate) fn note(&self, domu: &DomuName) -> Note {
+        let failover = OwnCommand::failover(domu);
+        let ping = |host: &HostName| OwnCommand::Ping(host.as_str()).as_see();
+        let if_sound = failover.as_fix_if(msg!("the disk here is sound"));
+        let advice = match self {
+            DiskDoubt::Mapping { fault, .. } if fault.is_certain() => vec![fault.advice()],
+            DiskDoubt::Mapping { .. } => {
+                vec![failover.as_fix_if(msg!("no other host has changed the volume"))]
+            }
+            DiskDoubt::UnreadGeneration { .. } => {
+                vec![failover.as_fix_if(msg!("its last writes may be lost"))]
+            }
+            DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
+                let replace = msg!("Put a config with the right disks into /etc/xen.");
+                vec![Advice::Do(replace)]
+            }
+            DiskDoubt::Unverified(_, writer) => {
+                vec![Advice::start_if_wanted(domu).on(writer), if_sound]
+            }
+            DiskDoubt::UnknownWriter(..) => vec![if_sound],
+            DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
+            DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
+            DiskDoubt::Unanswered(host, _) => {
+                vec![ping(host), Advice::failover_if_dead(host, domu)]
+            }
+            DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
+            DiskDoubt::OldCopy(record) => record.note().advice,
+            DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
+                vec![Advice::failover_on_old_data(domu)]
+            }
+        };
+        Note::new(self.describe(), advice)
+    }
+
     pub(crate) fn describe(&self) -> Message {
         match self {
             DiskDoubt::Mapping { path, fault } => fault.describe(path),
@@ -222,36 +257,5 @@ pub(super) fn check_no_old_copy(facts: &StartFacts<'_>) -> Result<(), Decision> 
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let mut doubts = facts.doubts.iter();
     let doubt = doubts.find(|doubt| !doubt.is_accepted_by(facts.cause))?;
-    let failover = OwnCommand::failover(facts.domu);
-    let ping = |host: &HostName| OwnCommand::Ping(host.as_str()).as_see();
-    let advice = match doubt {
-        DiskDoubt::Mapping { fault, .. } if fault.is_certain() => vec![fault.advice()],
-        DiskDoubt::Mapping { .. } => {
-            vec![failover.as_fix_if(msg!("no other host has changed the volume"))]
-        }
-        DiskDoubt::UnreadGeneration { .. } => {
-            vec![failover.as_fix_if(msg!("its last writes may be lost"))]
-        }
-        DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
-            let replace = msg!("Put a config with the right disks into /etc/xen.");
-            vec![Advice::Do(replace)]
-        }
-        DiskDoubt::Unverified(_, writer) => {
-            let start = Advice::start_if_wanted(facts.domu);
-            let here = failover.as_fix_if(msg!("the disk here is sound"));
-            vec![start.on(writer), here]
-        }
-        DiskDoubt::UnknownWriter(..) => vec![failover.as_fix_if(msg!("the disk here is sound"))],
-        DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
-        DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
-        DiskDoubt::Unanswered(host, _) => {
-            vec![ping(host), Advice::failover_if_dead(host, facts.domu)]
-        }
-        DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
-        DiskDoubt::OldCopy(record) => record.note().advice,
-        DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
-            vec![Advice::failover_on_old_data(facts.domu)]
-        }
-    };
-    Some(Note::new(doubt.describe(), advice))
+    Some(doubt.note(facts.domu))
 }

@@ -26,7 +26,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::stored::history::Operation;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::{Message, ToMessage};
@@ -151,8 +151,7 @@ fn attempt_failover(
         if !job.is_dry_run {
             disk_doubts::save_old_data_notes(system, domu, &old_data);
         }
-        let by_name = OwnCommand::failover(domu).as_fix_if(msg!("its last writes may be lost"));
-        let refusal = FailoverRefusal::NotPermitted(Note::new(doubt.describe(), [by_name]));
+        let refusal = FailoverRefusal::NotPermitted(doubt.note(domu));
         return Err(refusal.failure(domu, &job.dead));
     }
 
