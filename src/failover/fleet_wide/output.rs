@@ -81,12 +81,9 @@ pub(super) fn report_parts_left_to_operator(
     let plan = &starts.last_plan;
     let shares = plan.shares();
     let started = starts.result.started_domus();
-    let mut left_down = Vec::new();
+    let mut left_down = selection.orphans.left_down_by(plan);
     // The cluster tries them again, unless they are excepted.
-    if !runner.job.is_unattended() {
-        left_down.extend(selection.orphans.down_domus());
-        left_down.retain(|domu| !started.contains(domu) && plan.host_of(domu).is_none());
-    }
+    left_down.retain(|domu| !started.contains(domu) && !runner.job.is_unattended());
     let mut hosts = unique(shares.keys().chain(to_declare).copied());
     hosts.retain(|host| !runner.can_command(host));
     for host in hosts {
@@ -101,7 +98,7 @@ pub(super) fn report_parts_left_to_operator(
             let is_for_another =
                 could_start.contains(host) && plan.host_of(&domu.name) != Some(host);
             let is_known_there = domu.on(host).is_some_and(|there| there.has_config);
-            if is_for_another || (is_known_there && left_down.contains(&&domu.name)) {
+            if is_for_another || (is_known_there && left_down.contains(&domu.name)) {
                 job.except.push(domu.name.clone());
             }
         }

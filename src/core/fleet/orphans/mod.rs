@@ -36,7 +36,7 @@ use crate::core::stored::notes::StopMark;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::core::words::names::{DomuName, HostName, has_host, unique};
 
 /// The orphans of some dead hosts, by what a failover does with them. Each is in exactly one of the
 /// fields, apart from `guessed_to_have_run`.
@@ -147,6 +147,16 @@ impl Orphans {
             .chain(maybe_kept_off)
             .chain(skipped.map(|(orphan, _)| orphan));
         orphans.map(|orphan| &orphan.domu)
+    }
+
+    /// The domUs that may be wanted, and that `plan` does not start. A failover fails for each of
+    /// them, unless it is excepted.
+    pub(crate) fn left_down_by(&self, plan: &RoomPlan) -> Vec<DomuName> {
+        let mut left = Vec::from_iter(self.down_domus());
+        left.extend(self.maybe_running_elsewhere.iter().map(|(domu, _)| domu));
+        left.extend(plan.without_room.iter().map(|request| &request.domu));
+        left.retain(|domu| plan.host_of(domu).is_none());
+        unique(left.into_iter().cloned())
     }
 
     /// The names of all these domUs, except those that are kept off.

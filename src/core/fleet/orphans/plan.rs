@@ -14,7 +14,7 @@ use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// What the plan may and may not do.
@@ -79,16 +79,12 @@ impl Fleet {
     /// Those of `domus` that are down, and that a failover is known not to start. Advice excepts
     /// them, so that it promises only what the command will do.
     pub(crate) fn domus_left_down(&self, domus: &[Domu<'_>], dead: &[HostName]) -> Vec<DomuName> {
-        let (orphans, plan) = self.foresee_failover(domus, dead);
-        let skipped = orphans.skipped.iter();
-        let refused = skipped.filter(|(_, why)| why.may_have_been_running());
-        let without_host = orphans.to_start.iter().filter(|it| it.start_on.is_none());
-        let mut left = Vec::from_iter(refused.map(|(orphan, _)| &orphan.domu));
-        left.extend(without_host.map(|orphan| &orphan.domu));
-        left.extend(orphans.maybe_running_elsewhere.iter().map(|(domu, _)| domu));
-        left.extend(plan.without_room.iter().map(|request| &request.domu));
-        left.retain(|domu| plan.host_of(domu).is_none() && !self.may_get_config(domu));
-        unique(left.into_iter().cloned())
+        let (mut orphans, plan) = self.foresee_failover(domus, dead);
+        // Only the failover prints the command for a domU that may have been stopped on purpose.
+        orphans.maybe_kept_off.clear();
+        let mut left = orphans.left_down_by(&plan);
+        left.retain(|domu| !self.may_get_config(domu));
+        left
     }
 
     /// Whether a survivor has the domU in a list, and no config. A failover then makes a copy.
