@@ -177,14 +177,7 @@ pub(crate) fn settle_lost_notes(system: &dyn System, here: &DomuSnapshot) {
 /// The domUs with a config here, of which this host has noted abandoned data or has lost a note.
 pub(crate) fn domus_in_doubt(system: &dyn System, here: &HostState) -> Vec<DomuName> {
     let mut domus = domu_notes::with_abandoned_data(system);
-    domus.retain(|domu| here.has_config(system, domu));
-    domus.extend(domus_with_lost_notes(system, here));
-    domus
-}
-
-/// The domUs with a config here, of which this host has lost what may have told of old data.
-pub(crate) fn domus_with_lost_notes(system: &dyn System, here: &HostState) -> Vec<DomuName> {
-    let mut domus = Vec::from_iter(domu_notes::lost_changes(system).into_keys());
+    domus.extend(domu_notes::lost_changes(system).into_keys());
     domus.retain(|domu| here.has_config(system, domu));
     if RECORD.read_whole(system).is_err() {
         domus.extend(

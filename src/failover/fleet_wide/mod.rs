@@ -103,7 +103,7 @@ fn inventory_with_capacity(
     context: Context<'_>,
     host_state: &HostState,
 ) -> CommandResult<Inventory> {
-    let mut here = ask::inventory_for_failover(context, host_state)?;
+    let mut here = fleet::inventory_for_failover(context, host_state)?;
     here.capacity = Some(host_state.capacity(context.system, &here));
     Ok(here)
 }

@@ -6,16 +6,15 @@
 use crate::core::cluster::status::NodeState;
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
-use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::inventory::Inventory;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, add_host, has_host, unique};
+use crate::core::words::names::{HostName, add_host, has_host};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Voucher, Work};
-use crate::fleet::{self, FleetRequest, WithoutKey, full_snapshot, own_inventory};
+use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
-use crate::host::outdated_data::domus_with_lost_notes;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::msg;
 use std::slice;
@@ -31,22 +30,6 @@ pub(crate) fn fleet_if_dead(
     check_are_down(context, &fleet, dead).ok()?;
     let may_all_be_dead = dead.iter().all(|host| fleet.may_be_dead(host));
     may_all_be_dead.then_some(fleet)
-}
-
-pub(crate) fn inventory_for_failover(
-    context: Context<'_>,
-    host_state: &HostState,
-) -> CommandResult<Inventory> {
-    let (all_domus, asker) = (InventoryScope::default(), None);
-    let mut here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
-    // A domU whose start the gate would refuse must not be offered as one that can start here.
-    own_inventory::add_failover_refusals(context.system, host_state, &mut here);
-    // Lost notes forbid a start on the other hosts too, and only a snapshot tells of them.
-    for domu in unique(domus_with_lost_notes(context.system, host_state)) {
-        here.snapshots
-            .extend(full_snapshot(context.system, host_state, &domu).ok());
-    }
-    Ok(here)
 }
 
 /// Asks all hosts, and refuses if a dead one shows a sign of life. Also returns the job with what

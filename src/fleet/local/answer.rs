@@ -5,7 +5,7 @@ use super::{LocalStatus, full_snapshot, inspect_when_settled};
 use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -33,6 +33,19 @@ pub(crate) fn full_inventory(
     }
 }
 
+/// What a failover here plans with. It is built like the answer to a failover elsewhere, but guests
+/// are down meanwhile, so nothing is inspected that only `status` would print.
+pub(crate) fn inventory_for_failover(
+    context: Context<'_>,
+    host_state: &HostState,
+) -> Result<Inventory, InspectError> {
+    let all_domus = InventoryScope::default();
+    let status = LocalStatus::for_answer(context, host_state.clone(), Vec::new(), &all_domus)?;
+    let mut inventory = status.fleet.here;
+    own_inventory::add_failover_refusals(context.system, host_state, &mut inventory);
+    Ok(inventory)
+}
+
 /// The inventory with what `status` and `failover` need besides: problems, the snapshots of unusual
 /// domUs, and what this host could start.
 fn inventory_for_status(
@@ -41,18 +54,8 @@ fn inventory_for_status(
 ) -> Result<Inventory, InspectError> {
     let mut status = inspect_when_settled(context, |host_state| {
         let host_state = host_state.prefetch_for_many_domus(context.system);
-        let mut listed = default_listed_domus(context, &host_state);
-        // A standby does not list a domU, but a start elsewhere has to hear of its notes.
-        for domu in outdated_data::domus_in_doubt(context.system, &host_state) {
-            if !listed.contains(&domu) {
-                listed.push(domu);
-            }
-        }
-        listed.retain(|domu| scope.includes(domu));
-        let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
-        // The inventory is usable without the snapshot of a domU.
-        let _ = status.add_snapshots(context.system);
-        Ok(status)
+        let listed = default_listed_domus(context, &host_state);
+        LocalStatus::for_answer(context, host_state, listed, scope)
     })?;
     let snapshots = status.snapshots_worth_sending();
 
@@ -92,6 +95,26 @@ fn inventory_for_status(
 }
 
 impl LocalStatus {
+    /// Inspects the `listed` domUs, and those of which any start has to hear.
+    fn for_answer(
+        context: Context<'_>,
+        host_state: HostState,
+        mut listed: Vec<DomuName>,
+        scope: &InventoryScope,
+    ) -> Result<LocalStatus, InspectError> {
+        // A standby does not list a domU, but a start elsewhere has to hear of its notes.
+        for domu in outdated_data::domus_in_doubt(context.system, &host_state) {
+            if !listed.contains(&domu) {
+                listed.push(domu);
+            }
+        }
+        listed.retain(|domu| scope.includes(domu));
+        let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
+        // The inventory is usable without the snapshot of a domU.
+        let _ = status.add_snapshots(context.system);
+        Ok(status)
+    }
+
     /// Adds the gate's answer for each domU of the boot folder that may be down. Only all hosts
     /// together show that such a domU is wanted, so this one need not list it.
     fn add_start_refusals(&mut self, system: &dyn System) {

@@ -13,7 +13,7 @@ mod domus;
 mod host_problems;
 mod stray_replicas;
 
-pub(crate) use answer::full_inventory;
+pub(crate) use answer::{full_inventory, inventory_for_failover};
 pub(crate) use domus::{known_domus, unmanaged_domains};
 
 use crate::core::domu_config::BOOT_FOLDER;
@@ -186,7 +186,7 @@ impl LocalStatus {
 }
 
 /// Takes a full snapshot of a domU, with no other resources than those that this host finds for it.
-pub(crate) fn full_snapshot(
+fn full_snapshot(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
