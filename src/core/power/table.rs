@@ -332,6 +332,7 @@ mod tests {
             let switch = &table.ways[0].switches[0];
             assert_eq!(switch.option(&["password"]), Some(password));
             assert_eq!(switch.address(), Some("x"));
+            assert!(!format!("{switch:?}").contains("password"));
         }
     }
 
@@ -352,6 +353,7 @@ mod tests {
             ("alpha fence_ilo ip=me:s3cret@host", "1:17:"),
             ("alpha fence_ilo password=‘s3cret’", "1:26:"),
             ("+ fence_ilo password=s3cret", "1:1:"),
+            ("alpha fence_ilo password='s3cret\raction=on'", "1:33:"),
         ] {
             let [fault] = &faults(text)[..] else {
                 panic!("{text}");
