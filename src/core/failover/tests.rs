@@ -9,6 +9,7 @@ use crate::core::placement::Placement;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::stored::status_file::MigrationState;
+use crate::core::words::names::join;
 use FailoverRefusal as Refusal;
 
 /// What the host that decides makes of its own DRBD.
@@ -283,6 +284,18 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
         refusal(&with_disk(Disk::Inconsistent), &[]),
         Refusal::NotPermitted(why) if why.what.english().contains("no usable disk")
     ));
+}
+
+#[test]
+fn writes_that_only_another_survivor_has_are_given_up_only_by_name() {
+    let mut hosts = TestHosts::trio().away_on("beta").isolate("beta");
+    hosts.peer("gamma", "alpha").volumes[0].out_of_sync_kib = Some(4);
+    let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
+    let warnings = join(plan(&fleet, &[]).warnings.iter().map(Message::english), " ");
+    assert!(warnings.contains("gamma may have writes that alpha lacks"));
+    let careful = local_for(&fleet, StartCause::FailoverAll, &[]);
+    let decision = decide_with(&fleet, &[], &careful);
+    assert!(matches!(decision, Err(Refusal::DataMayBeOld(_))));
 }
 
 #[test]
