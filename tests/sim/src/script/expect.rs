@@ -25,7 +25,9 @@ impl Player {
             ["ran", count, program] => {
                 let mark = format!("] run {program} ");
                 let journal = self.lab.journal();
-                let seen = journal.lines().filter(|line| line.contains(&mark)).count();
+                // A program without arguments ends its line.
+                let has_mark = |line: &&str| format!("{line} ").contains(&mark);
+                let seen = journal.lines().filter(has_mark).count();
                 (seen.to_string() != *count).then(|| format!("it ran {seen} times"))
             }
             ["killed"] => (!last()?.killed).then(|| "it was not killed".to_string()),
