@@ -9,7 +9,7 @@ use crate::core::drbd::Role;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::words::xen::{BlockDevice, Domain, Toolstack};
 use crate::host::observe::inspect::{DisksOfDomain, HostState};
 use crate::host::store::caps;
 use crate::system::System;
@@ -157,11 +157,13 @@ impl HostState {
     }
 }
 
-/// Whether a block device of the domain is not connected, or a replica is not Primary. At this step
-/// the snapshot has only the replicas that the caller or the state entry has named.
+/// Whether a block device of the domain is missing or not connected, or a replica is not Primary.
+/// At this step the snapshot has only the replicas that the caller or the state entry has named.
 fn seems_to_miss_a_disk(observed: &DomainSnapshot, snapshot: &DomuSnapshot) -> bool {
     let mut replicas = snapshot.replicas.iter();
-    let mut blocks = observed.block_devices.iter().flatten();
+    let lacks_one = |blocks: &[BlockDevice]| {
+        blocks.len() < snapshot.replicas.len() || blocks.iter().any(|block| !block.is_connected())
+    };
     replicas.any(|resource| resource.replica.role != Role::Primary)
-        || blocks.any(|block| !block.is_connected())
+        || observed.block_devices.as_deref().is_some_and(lacks_one)
 }
