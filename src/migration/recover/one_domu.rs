@@ -15,6 +15,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::DomuName;
 use crate::host::context::Context;
@@ -173,7 +174,7 @@ fn unknown_peer_failure(here: &DomuSnapshot) -> Failure {
     let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
     Failure::new(Exit::Undecided, text)
         .with_advice(Advice::Do(add))
-        .with_advice(Advice::recover(domu))
+        .with_advice(Advice::Then(OwnCommand::Recover(domu).to_string()))
 }
 
 /// Begins the recovery again after a migration was ended without its retired peer. If beta was
