@@ -171,7 +171,7 @@ impl<'a> Starter<'a> {
         let outcome = match claim {
             Ok(claim) => {
                 roles::note_own_writes(context.system, wanted.own_resources());
-                claim.finish(&mut boot_state, turn)
+                claim.finish(context, &mut boot_state, turn)
             }
             Err(outcome) => outcome,
         };

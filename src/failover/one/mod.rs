@@ -65,8 +65,6 @@ enum AttemptEnd {
 
 /// What a successful start leaves to report and to clean up.
 struct StartedDomu {
-    /// Empty if there is nothing to warn of.
-    warning: Message,
     /// The state entry that was written for the start. `None`: this host is not the domU's home.
     entry_at_home: Option<StateEntry>,
     /// The resources whose DRBD options still differ from drbd.conf, which is left to `recover`.
@@ -186,7 +184,7 @@ fn attempt_failover(
     {
         context.err(msg!("Warning: {}", why));
     }
-    output::print_success(context, &us, domu, &started.warning, reminder);
+    output::print_success(context, &us, domu, reminder);
 
     // This releases the domU's lock, which `finish_single_failover` takes anew to compare disks.
     drop(session);
@@ -284,7 +282,7 @@ fn start_with_history(
         entry_at_home.as_ref(),
         queued,
     )?;
-    let StartOutcome::Started(warning) = outcome else {
+    if !matches!(outcome, StartOutcome::Started(_)) {
         recording.end(Exit::Failed);
         let mut failure = single::not_started(domu, Exit::Failed, outcome.evidence().to_message());
         if let Some(entry) = &entry_at_home {
@@ -294,11 +292,10 @@ fn start_with_history(
             }
         }
         return Err(failure);
-    };
+    }
 
     recording.end(Exit::Done);
     Ok(StartedDomu {
-        warning,
         entry_at_home,
         unrestored,
     })

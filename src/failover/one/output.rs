@@ -79,17 +79,13 @@ pub(super) fn print_dry_run(context: Context<'_>, domu: &DomuName, us: &HostName
     context.out(text);
 }
 
-/// Says that the domU runs, with the `warning` of its start, which may be empty.
+/// Says that the domU runs.
 pub(super) fn print_success(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,
-    warning: &Message,
     reminder: Option<Message>,
 ) {
-    if !warning.is_empty() {
-        context.err(msg!("{}: {}", domu, warning));
-    }
     context.out(msg!("{} is now running on {}.", domu, us));
     if let Some(reminder) = reminder {
         context.warn(reminder);

@@ -38,16 +38,17 @@ pub(crate) fn create_all<'a>(
     claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,
 ) -> Vec<(&'a PlannedStart, StartOutcome)> {
-    create_in_turn(system, claims, boot_state, &mut NoQueue)
+    let claims = create_in_turn(system, claims, boot_state, &mut NoQueue).into_iter();
+    claims.map(|it| (it.planned, it.into_outcome())).collect()
 }
 
-/// Like [`create_all`], but waits for `turn` before the domUs are created.
+/// Like [`create_all`], but waits for `turn` first, and returns the finished claims.
 pub(super) fn create_in_turn<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,
     turn: &mut dyn CreationTurn,
-) -> Vec<(&'a PlannedStart, StartOutcome)> {
+) -> Vec<Claim<'a>> {
     // A claim that cannot be prepared keeps its error here, and is rolled back below.
     let prepare_and_wait = |claim: &mut Claim<'a>| {
         let creation = claim.prepare_creation()?;
@@ -63,17 +64,15 @@ pub(super) fn create_in_turn<'a>(
     let mut answers = system.run_all(&calls, calls.len()).into_iter();
     turn.pass_on();
 
-    let mut outcomes = Vec::new();
-    for (mut claim, creation) in claims.into_iter().zip(creations) {
+    for (claim, creation) in claims.iter_mut().zip(creations) {
         let created = creation.and_then(|creation| {
             let answer = answers.next().ok_or_else(|| msg!("nobody created it"))?;
             claim.note_creation(system, &creation, answer)
         });
         claim.finish_step(ClaimStep::Create, created);
         claim.run_steps(boot_state);
-        outcomes.push((claim.planned, claim.into_outcome()));
     }
-    outcomes
+    claims
 }
 
 impl<'a> Claim<'a> {

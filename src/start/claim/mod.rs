@@ -142,12 +142,16 @@ impl<'a> Claim<'a> {
     /// Creates the domU when it is its `turn`, and does the rest of the claim.
     pub(super) fn finish(
         self,
+        context: Context<'_>,
         boot_state: &mut BootState,
         turn: &mut dyn CreationTurn,
     ) -> StartOutcome {
-        let mut outcomes = creation::create_in_turn(self.system, vec![self], boot_state, turn);
-        let (_, outcome) = outcomes.remove(0);
-        outcome
+        let claim = creation::create_in_turn(self.system, vec![self], boot_state, turn).remove(0);
+        // As an error, so that it gets past the `--quiet` of the workers of `failover ALL`.
+        if let Some(warning) = claim.warning.as_ref().filter(|_| claim.errors.is_empty()) {
+            context.err(msg!("{}: {}", claim.planned.domu, warning));
+        }
+        claim.into_outcome()
     }
 
     /// Ends the claim without a domU: the disks become Secondary again.
@@ -196,9 +200,9 @@ impl<'a> Claim<'a> {
         }
     }
 
-    /// What to say after a start that has succeeded: why it was allowed, and any warning.
+    /// What to record of a start that has succeeded: why it was allowed, and any warning.
     fn success_text(self) -> Message {
-        // A failover has printed its reasons before it asked, and prints only the warning.
+        // A failover has printed its reasons before it asked.
         let has_printed_evidence = self.permit.cause().is_failover();
         let evidence = (!has_printed_evidence).then(|| self.permit.evidence().clone());
         let texts = [evidence, self.warning].into_iter().flatten();
