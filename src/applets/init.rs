@@ -16,7 +16,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::core::words::names::{DomuName, HostName, add_missing, join, unique};
 use crate::disk::kept::kept_generations;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -170,11 +170,8 @@ fn candidate_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName
         .resource_owners(system)
         .into_iter()
         .map(|(_, domu)| domu);
-    for domu in owners.chain(host_state.domus_on_shared_resources(system).cloned()) {
-        if !domus.contains(&domu) {
-            domus.push(domu);
-        }
-    }
+    let sharing = host_state.domus_on_shared_resources(system).cloned();
+    add_missing(&mut domus, owners.chain(sharing));
     // A domU whose line in the table has a fault must not get a second one.
     domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
     domus

@@ -10,6 +10,7 @@
 //! program that another thread starts at the same time would inherit it too, and hold the lock as
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
+use crate::core::words::names::add_missing;
 use crate::system::files;
 use crate::system::real::{RealSystem, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
@@ -268,11 +269,8 @@ fn search_path(real: &RealSystem) -> OsString {
     let mut folders: Vec<PathBuf> = env::split_paths(&real.path)
         .filter(|folder| folder.is_absolute())
         .collect();
-    for folder in ["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from) {
-        if !folders.contains(&folder) {
-            folders.push(folder);
-        }
-    }
+    let for_root = ["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from);
+    add_missing(&mut folders, for_root);
     // This fails only for an entry with a colon, and `split_paths` yields none.
     env::join_paths(folders).unwrap_or_default()
 }

@@ -2,6 +2,7 @@
 //! fit into one request.
 
 use super::{Health, Inventory};
+use crate::core::words::names::add_missing;
 
 impl Inventory {
     /// Adds another answer of the same host, about other domUs.
@@ -125,14 +126,6 @@ impl Health {
         self.in_login_session.extend(more.in_login_session);
         if let (Some(known), Some(more)) = (&mut self.xendomains, more.xendomains) {
             known.starts.extend(more.starts);
-        }
-    }
-}
-
-fn add_missing<T: PartialEq>(known: &mut Vec<T>, more: Vec<T>) {
-    for item in more {
-        if !known.contains(&item) {
-            known.push(item);
         }
     }
 }

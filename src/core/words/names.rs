@@ -159,12 +159,17 @@ pub fn join<T: fmt::Display>(names: impl IntoIterator<Item = T>, between: &str) 
 /// Each name once, in the order in which they first appear.
 pub fn unique<T: PartialEq>(names: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut found = Vec::new();
-    for name in names {
-        if !found.contains(&name) {
-            found.push(name);
+    add_missing(&mut found, names);
+    found
+}
+
+/// Appends each item that the list does not have yet.
+pub(crate) fn add_missing<T: PartialEq>(known: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
+    for item in more {
+        if !known.contains(&item) {
+            known.push(item);
         }
     }
-    found
 }
 
 /// Whether the word has only ASCII letters, digits and the characters of `others`.

@@ -5,7 +5,7 @@ use super::{LocalStatus, full_snapshot, inspect_when_settled};
 use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -103,11 +103,8 @@ impl LocalStatus {
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         // A standby does not list a domU, but a start elsewhere has to hear of its notes.
-        for domu in outdated_data::domus_in_doubt(context.system, &host_state) {
-            if !listed.contains(&domu) {
-                listed.push(domu);
-            }
-        }
+        let in_doubt = outdated_data::domus_in_doubt(context.system, &host_state);
+        add_missing(&mut listed, in_doubt);
         listed.retain(|domu| scope.includes(domu));
         let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
         // The inventory is usable without the snapshot of a domU.

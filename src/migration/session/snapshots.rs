@@ -14,7 +14,7 @@ use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::host::observe::inspect::{
     self, HostState, HostStateCache, InspectError, SnapshotPurpose,
 };
@@ -99,11 +99,7 @@ impl<'a> Session<'a> {
         &mut self,
         resources: impl IntoIterator<Item = &'r ResourceName>,
     ) {
-        for resource in resources {
-            if !self.resources.contains(resource) {
-                self.resources.push(resource.clone());
-            }
-        }
+        add_missing(&mut self.resources, resources.into_iter().cloned());
     }
 
     /// Asks DRBD on this host whether all resources of the domU are connected now. If it cannot

@@ -35,7 +35,7 @@ use crate::core::replication::connect;
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, ResourceName, unique};
+use crate::core::words::names::{DomuName, ResourceName, add_missing, unique};
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
@@ -52,12 +52,8 @@ impl<'a> Domu<'a> {
             if found.iter().any(|earlier| earlier.problem.needs_recover()) {
                 self.drop_solved_by_recover(&mut problems, on, &found);
             }
-            for problem in problems {
-                let problem = self.problem_on(on, problem);
-                if !found.contains(&problem) {
-                    found.push(problem);
-                }
-            }
+            let problems = problems.into_iter().map(|it| self.problem_on(on, it));
+            add_missing(&mut found, problems);
         }
         if is_at_rest {
             if found.is_empty() {

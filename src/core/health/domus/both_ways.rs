@@ -9,6 +9,7 @@ use crate::core::words::advice::Note;
 use crate::core::words::check::Check;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::Subject;
+use crate::core::words::names::add_missing;
 use crate::msg;
 
 /// The objections to a migration. `target` is `None` if that host did not answer.
@@ -89,9 +90,6 @@ pub(super) fn warn_of_bridge_settings(
     findings: &mut Vec<Finding>,
 ) {
     for note in network::bridge_warnings(source, target) {
-        let finding = Finding::warning(&target.host, "bridges", note);
-        if !findings.contains(&finding) {
-            findings.push(finding);
-        }
+        add_missing(findings, [Finding::warning(&target.host, "bridges", note)]);
     }
 }
