@@ -8,7 +8,7 @@
 //! resource as drbd.conf defines it.
 
 use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName, sole};
 use std::collections::HashMap;
 
 /// Another host of a resource, as one host sees it.
@@ -131,10 +131,7 @@ impl<'a> DrbdLink<'a> {
 
     /// The host, if it is certain which.
     pub fn host(&self) -> Option<&HostName> {
-        match &self.hosts[..] {
-            [only] => Some(only),
-            _ => None,
-        }
+        sole(&self.hosts)
     }
 
     /// Whether the link names that host. For a section `on alpha beta`, it names both.

@@ -20,7 +20,7 @@ use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, sole};
 use crate::core::words::xen::Domain;
 
 /// Where a domU is, as far as the answers show.
@@ -186,10 +186,7 @@ impl<'a> Domu<'a> {
     }
 
     fn only_unanswered_host(&self) -> Option<&'a HostName> {
-        match self.all_unanswered_hosts()[..] {
-            [only] => Some(only),
-            _ => None,
-        }
+        sole(&self.all_unanswered_hosts()).copied()
     }
 }
 

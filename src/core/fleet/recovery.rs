@@ -8,7 +8,7 @@ use super::location::{Domu, Location};
 use super::on_host::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, sole};
 
 /// What has to change when a domU was started on another host than the one to which it was
 /// migrated.
@@ -148,11 +148,7 @@ fn disconnected_table_host<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
 
 /// The other host that has all the domU's disks, if there is exactly one.
 fn only_other_host_with_all_disks(domu: &Domu<'_>) -> Option<HostName> {
-    let candidates = domu.here().snapshot?.hosts_with_all_disks();
-    match &candidates[..] {
-        [only] => Some(only.clone()),
-        _ => None,
-    }
+    sole(&domu.here().snapshot?.hosts_with_all_disks()).cloned()
 }
 
 /// The first of the other hosts that has a domain of the domU.

@@ -1,17 +1,14 @@
 //! What stands in for the home of a domU if no file names one. A guess never permits a start.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::words::names::{HostName, has_host, sole};
 
 use super::HostRecords;
 
 /// The home for a new takeover. No host that has answered claims the domU. So if exactly one host
 /// with all of its disks is `silent`, it is that one.
 pub(super) fn sole_silent_host(silent: &[HostName]) -> Option<HostName> {
-    match silent {
-        [only] => Some(only.clone()),
-        _ => None,
-    }
+    sole(silent).cloned()
 }
 
 /// Whether the home of a running domU is among the `dead` hosts. If nothing names the `home`, a

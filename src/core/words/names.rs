@@ -163,6 +163,11 @@ pub fn unique<T: PartialEq>(names: impl IntoIterator<Item = T>) -> Vec<T> {
     found
 }
 
+/// The item of a list that has exactly one.
+pub(crate) fn sole<T>(items: &[T]) -> Option<&T> {
+    items.first().filter(|_| items.len() == 1)
+}
+
 /// Appends each item that the list does not have yet.
 pub(crate) fn add_missing<T: PartialEq>(known: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
     for item in more {
