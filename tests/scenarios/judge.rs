@@ -69,9 +69,12 @@ fn harmful_advice() -> Result<(), Failed> {
         lab: script::set_up("pair 8.4 xl script")?,
         lines: Vec::new(),
     };
-    let line = "If it should run: drbdadm disconnect web; drbdadm primary --force web";
-    let found = objection(&mut hosts, "dom0-beta", line);
-    assert!(matches!(found, Some((Rule::Harm, _))), "{found:?}");
+    let harmful = "If it should run: drbdadm disconnect web; drbdadm primary --force web";
+    let failing_too = format!("{harmful}; xl pause nothing");
+    for line in [harmful, &failing_too] {
+        let found = objection(&mut hosts, "dom0-beta", line);
+        assert!(matches!(found, Some((Rule::Harm, _))), "{found:?}");
+    }
     Ok(())
 }
 

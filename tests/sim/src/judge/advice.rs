@@ -227,13 +227,14 @@ pub fn judge(lab: &Lab, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
 fn works_without_harm(copy: &mut Recording, ran: &Ran, advice: &Advice) -> Result<(), Breach> {
     // What was found before is no fault of the advice.
     let is_harmed_already = copy.lab.with(harm::judge).is_err();
-    try_advice(copy, advice, &mut vec![ran.clone()])?;
+    let verdict = try_advice(copy, advice, &mut vec![ran.clone()]);
+    // Harm comes first, so that an excuse for the lesser breach does not hide it.
     match copy.lab.with(harm::judge) {
         Err(harm) if !is_harmed_already => {
             let what = format!("{}, after `{}`", harm.what, advice.head());
             Err(copy.breach(Rule::Harm, what, "look", &[ran]))
         }
-        _ => Ok(()),
+        _ => verdict,
     }
 }
 

@@ -210,8 +210,8 @@ impl Fleet {
                 _ => guest.wish,
             };
             let is_mentioned = is_named
-                || said.contains(&name)
-                || guest.resources.iter().any(|it| said.contains(it));
+                || mentions(&said, &name)
+                || guest.resources.iter().any(|it| mentions(&said, it));
             let is_accepted = is_failover && is_named && has_warned
                 || has_agreed && called_old.contains(&name.as_str())
                 || is_mentioned && arguments.contains(&"--accept-old-data");
@@ -226,6 +226,12 @@ impl Fleet {
             _ => false,
         };
     }
+}
+
+/// As a whole word: `web2` is no mention of `web`.
+fn mentions(said: &str, name: &str) -> bool {
+    let mut words = said.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
+    words.any(|word| word.trim_end_matches('.') == name)
 }
 
 /// The guests in each `WARNING: the data may be older than on HOSTS: GUEST, GUEST`, which comes
