@@ -5,7 +5,7 @@
 //! Nothing is printed here. A domU that is left out for a problem is reported by `visitors`.
 
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{Domu, Fleet, Problem};
+use crate::core::fleet::{Domu, Fleet, Problem, Trait};
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::names::{DomuName, HostName};
@@ -38,14 +38,14 @@ pub(super) fn domus_to_recover(
         if domu.disconnected_standby().is_some() {
             continue;
         }
-        if problems.iter().any(|found| needs_a_person(&found.problem)) {
+        if problems.iter().any(|it| it.problem.has(Trait::NeedsPerson)) {
             continue;
         }
         // The operator must first check that the domU does not run twice. If it were listed here,
         // the question whether to recover would come before that warning.
         if problems
             .iter()
-            .any(|found| is_suspected_to_run_twice(&found.problem))
+            .any(|it| it.problem.has(Trait::SuspectedTwice))
         {
             continue;
         }
@@ -123,7 +123,7 @@ pub(super) fn domus_to_repair(
         let has_obstacle = domu
             .problems()
             .iter()
-            .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
+            .any(|found| found.problem.has(Trait::NeedsPerson) || found.problem.needs_recover());
         let has_backup = domu.disconnected_standby().is_some();
         if !has_obstacle && !has_backup && !is_left_alone(&domu, args, managed_domus) {
             repairs.push(RecoveryTask {
@@ -142,19 +142,4 @@ fn is_left_alone(
     managed_domus: &ExternallyManagedDomus,
 ) -> bool {
     args.except.contains(&domu.name) || managed_domus.contains(&domu.name)
-}
-
-/// Whether only the operator can decide what to do about a problem: the domU was seen on two hosts,
-/// or the tables leave in doubt where its home is.
-pub(super) fn needs_a_person(problem: &Problem) -> bool {
-    problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
-}
-
-/// Whether DRBD suggests that the domU also runs on a host that was not seen. Unlike those of
-/// [`needs_a_person`], these problems are for `recover`, once the operator has looked at that host.
-fn is_suspected_to_run_twice(problem: &Problem) -> bool {
-    matches!(
-        problem,
-        Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_)
-    )
 }

@@ -7,10 +7,9 @@
 //! * [`Exit::Refused`]: the domU still needs `recover`, so its migration would be refused.
 //! * [`Exit::Usage`]: the table of its home has lost its entry.
 
-use super::recoveries::needs_a_person;
 use crate::batch::forecast::Visitor;
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem};
+use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem, Trait};
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::Exit;
@@ -116,7 +115,7 @@ fn report_obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec
     }
     for found in problems {
         let problem = &found.problem;
-        if needs_a_person(problem) {
+        if problem.has(Trait::NeedsPerson) {
             exits.push(Exit::Undecided);
         } else if problem.needs_recover() {
             exits.push(Exit::Refused);

@@ -332,13 +332,6 @@ impl Problem {
     pub(crate) fn is_hang(&self) -> bool {
         self.has(Trait::Hang)
     }
-
-    pub(crate) fn is_running_twice(&self) -> bool {
-        matches!(
-            self,
-            Problem::RunningTwice(_) | Problem::SeenTwiceWhileMigrating(_)
-        )
-    }
 }
 
 impl DomuProblem {

@@ -29,6 +29,12 @@ pub(crate) enum Trait {
     OnlyAStop,
     /// `recover` solves it, or says how. Until then a migration would be refused.
     Recover,
+    /// Only the operator can decide what to do: the domU was seen on two hosts, or the tables leave
+    /// in doubt where its home is.
+    NeedsPerson,
+    /// DRBD suggests that the domU also runs on a host that was not seen. Unlike `NeedsPerson`, this
+    /// is for `recover`, once the operator has looked at that host.
+    SuspectedTwice,
     /// The domU or its resync stands still, and waiting does not help.
     Hang,
     /// Another domain has a disk of the domU open, as after a rename.
@@ -45,12 +51,14 @@ impl Problem {
     /// The arms are grouped by their [`Urgency`].
     pub(super) fn traits(&self) -> Traits<'_> {
         match self {
-            Self::RunningTwice(_) => DataInDanger.with(&[SameEverywhere]),
+            Self::RunningTwice(_) => DataInDanger.with(&[NeedsPerson, SameEverywhere]),
             Self::SharedSplit(_) => DataInDanger.with(&[Recover, SameEverywhere]),
-            Self::ProbablyRunningTwice(_)
-            | Self::MayRunTwice(_)
-            | Self::StandAlone
-            | Self::DualPrimary(_, PrimaryFix::Recover) => DataInDanger.with(&[Recover]),
+            Self::ProbablyRunningTwice(_) | Self::MayRunTwice(_) => {
+                DataInDanger.with(&[Recover, SuspectedTwice])
+            }
+            Self::StandAlone | Self::DualPrimary(_, PrimaryFix::Recover) => {
+                DataInDanger.with(&[Recover])
+            }
             Self::DualPrimary(_, PrimaryFix::AwaitNamelessDomain | PrimaryFix::Inspect(_))
             | Self::RunningOnSecondary(_)
             | Self::SecondWriter(..)
@@ -115,8 +123,10 @@ impl Problem {
             Self::DamagedStopMark(..) | Self::RunningButKeptOff => StopMark.with(&[]),
 
             // The next check tells whether it really runs twice.
-            Self::SeenTwiceWhileMigrating(_) => Other.with(&[SameEverywhere]).always(Warning),
-            Self::TwoHomes(..) => Other.with(&[SameEverywhere]),
+            Self::SeenTwiceWhileMigrating(_) => {
+                Other.with(&[NeedsPerson, SameEverywhere]).always(Warning)
+            }
+            Self::TwoHomes(..) => Other.with(&[NeedsPerson, SameEverywhere]),
             Self::Namesake(_) => Other.with(&[SameEverywhere]),
             Self::SharedNotPromoted(..) => Other.with(&[SameEverywhere]),
             Self::PeerNotNotified(host) => Other.with(&[Recover]).cause(WaitsFor(host)),
