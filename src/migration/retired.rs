@@ -18,7 +18,6 @@ pub(super) fn adopt_visitor(
     session: &mut Session<'_>,
     host_state: &HostState,
     brief_snapshot: &DomuSnapshot,
-    is_dry_run: bool,
 ) -> CommandResult<bool> {
     if !brief_snapshot.is_visiting() || brief_snapshot.running_domain().is_none() {
         return Ok(false);
@@ -31,7 +30,7 @@ pub(super) fn adopt_visitor(
     if !domu_here.has_own_entry() {
         return Ok(false);
     }
-    if is_dry_run {
+    if session.context.migrate_flags.dry_run {
         let text = msg!(
             "Dry run: no changes made. {} would become the home of {}.",
             here.host,

@@ -48,7 +48,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let (inspected, early_answer) = inspection::inspect_while_asking(&mut session, depth);
     let (host_state, mut here) = inspected?;
     // For a visitor whose home has been retired, `reverse` makes this host the home instead.
-    if retired::adopt_visitor(&mut session, &host_state, &here, flags.dry_run)? {
+    if retired::adopt_visitor(&mut session, &host_state, &here)? {
         return Ok(Exit::Done);
     }
     if let Some(exit) = early_end::exit_if_already_here(context, &here)? {
