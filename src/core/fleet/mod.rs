@@ -108,7 +108,7 @@ pub use orphans::Orphan;
 pub(crate) use orphans::{Orphans, PlanLimits, RoomPlan};
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
-pub(crate) use problem_traits::Trait;
+pub(crate) use problem_traits::{InCheck, Trait};
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};

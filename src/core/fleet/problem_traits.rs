@@ -1,11 +1,13 @@
-//! How each [`Problem`] is treated: its place in the order, its severity, its cause, and what the
-//! commands conclude from it. No wildcard stands for a problem, so a new one has to be classified.
+//! How each [`Problem`] is treated: its place in the order, its severity, its code, its cause, and
+//! what the commands conclude from it. No wildcard stands for a problem, so a new one has to be
+//! classified.
 
 use super::causes::SeenCause::{self, *};
 use super::order::Urgency::{self, *};
 use super::problem::{LinkEffect, LinkFix, PrimaryFix, Problem};
 use crate::core::words::diagnostic::Severity::{self, Critical, Unknown, Warning};
 use crate::core::words::names::ResourceName;
+use InCheck::*;
 use Trait::*;
 
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +20,19 @@ pub(super) struct Traits<'a> {
     pub resource_to_connect: Option<&'a ResourceName>,
     /// The resource whose failed disk its advice attaches, which may not be safe either.
     pub resource_to_attach: Option<&'a ResourceName>,
+    in_check: Option<InCheck>,
     others: &'static [Trait],
+}
+
+/// How `check` reports a problem, and with which code.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum InCheck {
+    Warn(&'static str),
+    Fault(&'static str),
+    /// Only on the host that has it. The domU can still leave, so no migration would object.
+    OwnFault(&'static str),
+    /// The checks of a migration would only show its consequences, so they are left out.
+    LastFault(&'static str),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +62,11 @@ impl Problem {
         self.traits().others.contains(&wanted)
     }
 
+    /// `None`: it is left to the checks of a migration, and to `status`.
+    pub(crate) fn in_check(&self) -> Option<InCheck> {
+        self.traits().in_check
+    }
+
     /// The arms are grouped by their [`Urgency`].
     pub(super) fn traits(&self) -> Traits<'_> {
         match self {
@@ -60,9 +79,9 @@ impl Problem {
                 DataInDanger.with(&[Recover])
             }
             Self::DualPrimary(_, PrimaryFix::AwaitNamelessDomain | PrimaryFix::Inspect(_))
-            | Self::RunningOnSecondary(_)
             | Self::SecondWriter(..)
             | Self::GenerationsDiffer(_) => DataInDanger.with(&[]),
+            Self::RunningOnSecondary(_) => DataInDanger.with(&[]).check(LastFault("drbd")),
             Self::NoDiskLeft(resource) => DataInDanger.with(&[Outage]).attaches(resource),
             Self::OnlyOlderDisk { resource, .. } => DataInDanger.with(&[Outage]).attaches(resource),
             Self::NoDiskReached(..) => DataInDanger.with(&[Outage, Hang]),
@@ -126,20 +145,24 @@ impl Problem {
             Self::SeenTwiceWhileMigrating(_) => {
                 Other.with(&[NeedsPerson, SameEverywhere]).always(Warning)
             }
-            Self::TwoHomes(..) => Other.with(&[NeedsPerson, SameEverywhere]),
-            Self::Namesake(_) => Other.with(&[SameEverywhere]),
+            Self::TwoHomes(..) => Other
+                .with(&[NeedsPerson, SameEverywhere])
+                .check(Warn("table")),
+            Self::Namesake(_) => Other.with(&[SameEverywhere]).check(LastFault("name")),
             Self::SharedNotPromoted(..) => Other.with(&[SameEverywhere]),
             Self::PeerNotNotified(host) => Other.with(&[Recover]).cause(WaitsFor(host)),
             Self::NoUplink { is_cut_off, .. } => Traits {
                 severity: is_cut_off.then_some(Critical),
-                ..Other.with(&[SameEverywhere])
+                ..Other.with(&[SameEverywhere]).check(Fault("bridges"))
             },
             Self::TiebreakerStandAlone(name, _)
             | Self::DualPrimaryLeftEnabled(name)
             | Self::NotAdjusted(name, _) => Other.with(&[]).connects(name),
-            Self::LocalDiskFailed { resource, .. } => {
-                Other.with(&[]).attaches(resource).cause(FailedDisk)
-            }
+            Self::LocalDiskFailed { resource, .. } => Other
+                .with(&[])
+                .attaches(resource)
+                .cause(FailedDisk)
+                .check(OwnFault("drbd")),
             Self::PeerDiskFailed { resource, peer, .. } => {
                 Other.with(&[]).attaches(resource).cause(FailedDiskOf(peer))
             }
@@ -152,7 +175,9 @@ impl Problem {
             | Self::UnreadableConfig { .. } => Other.with(&[]),
 
             Self::StartedElsewhere => AwayFromHome.with(&[SameEverywhere]).cause(StartedAway),
-            Self::RehomedWhileAway { .. } => AwayFromHome.with(&[Recover, SameEverywhere]),
+            Self::RehomedWhileAway { .. } => AwayFromHome
+                .with(&[Recover, SameEverywhere])
+                .check(Warn("table")),
         }
     }
 }
@@ -166,6 +191,7 @@ impl Urgency {
             cause: None,
             resource_to_connect: None,
             resource_to_attach: None,
+            in_check: None,
             others,
         }
     }
@@ -179,6 +205,11 @@ impl<'a> Traits<'a> {
 
     fn cause(mut self, cause: SeenCause<'a>) -> Self {
         self.cause = Some(cause);
+        self
+    }
+
+    fn check(mut self, how: InCheck) -> Self {
+        self.in_check = Some(how);
         self
     }
 

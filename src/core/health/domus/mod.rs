@@ -15,7 +15,7 @@ mod partners;
 mod way_back;
 
 use crate::core::config::migrate_tab;
-use crate::core::fleet::{Domu, Location, Problem, running_twice_warning};
+use crate::core::fleet::{Domu, InCheck, Location, running_twice_warning};
 use crate::core::health::{CheckedDomu, Finding, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
@@ -74,29 +74,17 @@ fn report_problems(
 ) -> ControlFlow<()> {
     for problem in on_all_hosts.problems() {
         let note = problem.note(us);
-        match problem.problem {
-            Problem::TwoHomes(..) | Problem::RehomedWhileAway { .. } => {
-                findings.push(Finding::warning(domu, "table", note));
+        match problem.problem.in_check() {
+            Some(InCheck::Warn(code)) => findings.push(Finding::warning(domu, code, note)),
+            Some(InCheck::Fault(code)) => findings.push(Finding::fault(domu, code, note)),
+            Some(InCheck::OwnFault(code)) if problem.host == *us => {
+                findings.push(Finding::fault(domu, code, note));
             }
-            // The checks of a migration do not report this, as the domU can still leave.
-            Problem::LocalDiskFailed { .. } if problem.host == *us => {
-                findings.push(Finding::fault(domu, "drbd", note));
-            }
-            Problem::NoUplink { .. } => {
-                findings.push(Finding::fault(domu, "bridges", note));
-            }
-            // The checks of a migration would compare it with the other guest.
-            Problem::Namesake(_) => {
-                findings.push(Finding::fault(domu, "name", note));
+            Some(InCheck::LastFault(code)) => {
+                findings.push(Finding::fault(domu, code, note));
                 return ControlFlow::Break(());
             }
-            // The checks of a migration would only show its consequences.
-            Problem::RunningOnSecondary(_) => {
-                findings.push(Finding::fault(domu, "drbd", note));
-                return ControlFlow::Break(());
-            }
-            // The other problems are left to the checks of a migration, and to `status`.
-            _ => {}
+            Some(InCheck::OwnFault(_)) | None => {}
         }
     }
     ControlFlow::Continue(())
