@@ -75,6 +75,10 @@ pub enum Action {
     ReadDisk(String, String),
     /// Writes a file: host, path, text.
     Write(String, String, String),
+    /// Another process takes a free lock, and keeps it: host, name, purpose.
+    Lock(String, String, String),
+    /// The process that has taken a lock ends: host, name.
+    Unlock(String, String),
     /// Drops all packets between two hosts, for a time or until [`Action::Mend`].
     Cut(String, String, Option<Millis>),
     /// The same for DRBD's packets only.

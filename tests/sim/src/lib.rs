@@ -627,6 +627,11 @@ impl Lab {
                 self.with(|f| f.request(host, resource));
             }
             Action::Write(host, path, text) => self.put(host, path, text),
+            Action::Lock(host, name, purpose) => self.with(|f| f.hold_lock(host, name, purpose)),
+            Action::Unlock(host, name) => self.with(|f| {
+                let taker = f.host(host).locks.get(name).expect("a held lock").taker;
+                f.end_process(host, taker);
+            }),
             Action::Cut(a, b, time) => self.with(|f| f.cut(a, b, true, true, until(time))),
             Action::CutDrbd(a, b, time) => self.with(|f| f.cut(a, b, true, false, until(time))),
             Action::CutSsh(a, b, time) => self.with(|f| f.cut(a, b, false, true, until(time))),

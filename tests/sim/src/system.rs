@@ -533,6 +533,10 @@ impl System for SimSystem<'_> {
     }
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
+        let no_locks = Quirk::NoLocks(self.host.clone());
+        if self.lab.with(|f| f.has_quirk(&no_locks)) {
+            return Err(LockError::Io(io::ErrorKind::StorageFull.into()));
+        }
         let what = format!("lock {name}");
         let number = self.lab.begin(&self.host, self.pid, &what);
         let taken = self.lab.with(|f| {

@@ -269,6 +269,18 @@ impl Fleet {
         pid
     }
 
+    /// Starts a process that does nothing but hold a lock.
+    pub fn hold_lock(&mut self, host: &str, name: &str, purpose: &str) {
+        let pid = self.start_process(host, "flock", Stdin::Closed, None);
+        let lock = Lock {
+            taker: pid,
+            holders: vec![pid],
+            purpose: purpose.to_string(),
+        };
+        let held = self.host_mut(host).locks.insert(name.to_string(), lock);
+        assert!(held.is_none(), "the lock {name} is not free on {host}");
+    }
+
     /// Whether a process still exists and its host is on.
     pub fn is_alive(&self, host: &str, pid: Pid) -> bool {
         let host = self.host(host);

@@ -162,6 +162,8 @@ pub enum Quirk {
     DiskFull(String, String),
     /// Likewise, and none can be removed.
     ReadOnly(String, String),
+    /// On this host, no lock can be taken, because /run is full.
+    NoLocks(String),
     /// The firewall of this host blocks this port of Corosync.
     ClosedPort(String, u16),
     /// This percentage of ssh connections fails, half of them before login, half after the command

@@ -113,6 +113,13 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
                 written.replace("\\n", "\n"),
             )
         }
+        ["lock", host, name, ..] => {
+            let (_, purpose) = text
+                .split_once(": ")
+                .ok_or("a purpose is expected after `NAME: `")?;
+            Action::Lock(s(host), s(name.trim_end_matches(':')), s(purpose))
+        }
+        ["unlock", host, name] => Action::Unlock(s(host), s(name)),
         ["cut", "drbd", a, b, time @ ..] => {
             cut(a, b, time).map(|(a, b, t)| Action::CutDrbd(a, b, t))?
         }

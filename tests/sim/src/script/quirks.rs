@@ -36,6 +36,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
             Quirk::ClosedPort(s(host), port.parse().map_err(|_| "not a number")?)
         }
         ["no-events", host] => Quirk::NoEvents(s(host)),
+        ["no-locks", host] => Quirk::NoLocks(s(host)),
         ["no-link", host] => Quirk::NoLink(s(host)),
         ["no-card", host] => Quirk::NoCard(s(host)),
         ["drops", percent] => Quirk::Drops(percent.parse().map_err(|_| "not a number")?),
