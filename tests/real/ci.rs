@@ -31,7 +31,7 @@ fn the_list_is_fixed() {
     assert_eq!(ci.steps(), FIXED_STEPS);
     let released = ci.call("tests/released/check");
     assert!(released.ends_with("/usr/bin/xen-drbd --oldest-and-newest"));
-    assert_eq!(ci.call("tests/real/run"), "tests/real/run 38");
+    assert_eq!(ci.call("tests/real/run"), "tests/real/run 78");
 }
 
 #[test]
@@ -74,6 +74,24 @@ fn what_cannot_run_is_skipped_and_fails_in_ci() {
     let ci = Ci::run("cannot", "", &scripts, &[("CI", "true")]);
     assert_eq!(ci.verdict(), format!("== FAILED: {what}"));
     assert_eq!(ci.ended.code, Some(1));
+}
+
+#[test]
+fn the_stories_on_drbd_9_are_played_or_named() {
+    let stories = "60 61 62 63 64 65 79 85 86 89 91";
+    let ci = Ci::run("drbd9", "drbd9", &[], &[]);
+    assert_eq!(ci.verdict(), "== all is well", "{}", ci.ended);
+    let played = ci.call("tests/real/run");
+    assert_eq!(played, format!("tests/real/run {stories}"));
+
+    let scripts = [("tests/real/drbd9", "exit 1")];
+    let ci = Ci::run("drbd9", "--all", &scripts, &[("CI", "true")]);
+    let skipped = format!("== what ran is well; SKIPPED: drbd9 (stories {stories} were not played");
+    assert!(ci.verdict().starts_with(&skipped), "{}", ci.ended);
+    assert_eq!(ci.ended.code, Some(0));
+
+    let ci = Ci::run("drbd9", "drbd9", &[("tests/real/run", "exit 78")], &[]);
+    assert_eq!(ci.verdict(), "== FAILED: drbd9");
 }
 
 #[test]
@@ -136,6 +154,7 @@ impl Ci {
             ".ci/oldest-rust",
             "tests/pacemaker/run",
             "tests/package/run",
+            "tests/real/drbd9",
             "tests/real/images",
             "tests/real/run",
             "tests/released/check",

@@ -46,7 +46,7 @@ start_pair() { # [--fresh]
 	# What is off lost its power in the middle of something, at the end of the last run.
 	any_alive || fresh=--fresh
 	power_on ${fresh:+"$fresh"} || return 1
-	if has_three; then
+	if has_small_domus; then
 		equip_three
 		return
 	fi
@@ -140,7 +140,7 @@ at_rest() {
 
 rest() {
 	local host
-	if has_three; then
+	if has_small_domus; then
 		rest_three
 		return
 	fi

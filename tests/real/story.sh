@@ -437,7 +437,7 @@ nobody_at_work() {
 
 look() {
 	local host
-	if has_three; then
+	if has_small_domus; then
 		look_at_three
 		return
 	fi
@@ -456,7 +456,7 @@ since() { awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.1f", b - a }'; 
 # Each number of each domU once, none left out, and each on both disks. Writes what it measured to $figures.
 judge() {
 	[ -n "${born:-}" ] || return 0
-	if has_three; then
+	if has_small_domus; then
 		judge_three
 		return
 	fi
