@@ -38,13 +38,15 @@ impl Bare {
         out(&self.0, host, &format!("drbdadm {words} r0"))
     }
 
-    /// The kernel's error number, or 0.
     pub fn attempt(&self, host: &str, words: &str) -> i32 {
-        let ran = sh(&self.0, host, &format!("drbdadm {words} r0"));
-        match ran.err.split(['(', ')']).nth(1) {
-            Some(number) => number.parse().unwrap(),
-            None => ran.code,
-        }
+        self.code_of(host, &format!("drbdadm {words} r0"))
+    }
+
+    /// The kernel's error number, or else the exit code.
+    pub fn code_of(&self, host: &str, command: &str) -> i32 {
+        let ran = sh(&self.0, host, command);
+        let mut parts = ran.err.split(['(', ')']);
+        parts.find_map(|it| it.parse().ok()).unwrap_or(ran.code)
     }
 
     pub fn promote(&self, host: &str) -> i32 {

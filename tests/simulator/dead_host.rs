@@ -29,13 +29,6 @@ impl Replay {
     /// The state after `drbdadm new-current-uuid --clear-bitmap` on A.
     fn new(resource: &'static str, quorum: bool) -> Replay {
         let hosts = Bare::new(DrbdVersion::V9, &[A, B, C], conf(true, quorum));
-        hosts.0.with(|f| {
-            let first = f.fresh_generation();
-            f.replica_mut(A, "r0").unwrap().spare_base = first;
-            for host in [B, C] {
-                f.replica_mut(host, "r0").unwrap().history.push(first);
-            }
-        });
         Replay {
             hosts,
             resource,

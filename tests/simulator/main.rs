@@ -8,6 +8,7 @@ mod lone_boot;
 mod migrations;
 mod old_versions;
 mod output;
+mod replay;
 mod system;
 mod three_replicas;
 

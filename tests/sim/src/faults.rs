@@ -67,6 +67,10 @@ pub enum Action {
     NewHostKey(String),
     /// The disk below a resource breaks: host, resource.
     FailDisk(String, String),
+    /// DRBD 9: a resync of this resource, from this host to that one, is stuck on the target.
+    StuckTarget(String, String, String),
+    /// The same, but the source goes on after the target has finished.
+    StuckSource(String, String, String),
     /// A blank disk takes its place.
     ReplaceDisk(String, String),
     /// Whether the backing device is absent, as it can be at a boot: host, resource.

@@ -619,6 +619,13 @@ impl Lab {
             Action::Replace(host) => self.replace_host(host),
             Action::NewHostKey(host) => programs::host_keys::renew(self, host),
             Action::FailDisk(host, resource) => self.with(|f| f.fail_disk(host, resource)),
+            Action::StuckTarget(resource, source, target) => {
+                self.with(|f| f.leave_target_waiting(resource, source, target))
+            }
+            Action::StuckSource(resource, source, target) => self.with(|f| {
+                let state = xen_drbd::core::drbd::Replication::SyncSource;
+                f.leave_source_waiting(resource, source, target, state)
+            }),
             Action::ReplaceDisk(host, resource) => self.with(|f| f.replace_disk(host, resource)),
             Action::LateDisk(host, resource, is_late) => self.with(|f| {
                 f.replica_mut(host, resource).expect("a replica").is_late = *is_late;

@@ -385,6 +385,10 @@ impl Lab {
             let count = resource.volumes.len();
             for (node, host) in hosts.iter().enumerate() {
                 let mut replica = Replica::new(node as u32, conf.clone(), count, generation);
+                // The first generation has left a random one in its host's unused bitmap UUIDs.
+                if node == 0 && f.is_v9(host) {
+                    replica.spare_base = generation.rotate_left(8) & !1;
+                }
                 for peer in hosts.iter().filter(|p| *p != host) {
                     replica
                         .peers

@@ -1,10 +1,12 @@
 //! The state of a disk outside a handshake: when it counts as UpToDate, and how it fails and comes
 //! back.
 
-use crate::model::Fleet;
+use crate::model::comparison::{Strategy, agreement_of_9, by_disk_states, strategy};
+use crate::model::comparison::{automatic, target_of};
 use crate::model::drbd::{JUST_CREATED, replace};
 use crate::model::fencing::is_old;
 use crate::model::sync::Comparison;
+use crate::model::{Fleet, PeerLink, Replica};
 use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 
 /// What the meta data of DRBD 9 says of the fencing towards a peer. `net-options` does not change it.
@@ -48,10 +50,7 @@ impl Fleet {
             return;
         };
         let is_v9 = self.host(host).drbd == DrbdVersion::V9;
-        let is_contradicted = replica.connected().any(|(peer, _)| {
-            let exposed = self.exposed_by_primary(peer, resource);
-            exposed.is_some_and(|generation| generation != replica.current)
-        });
+        let is_contradicted = self.is_contradicted(host, resource);
         let is_in_doubt = replica.peers.iter().any(|(peer, link)| {
             // DRBD 8 trusts each disk that is connected (`sanitize_state`).
             let is_compared = link.state == Connection::Connected
@@ -71,33 +70,34 @@ impl Fleet {
         if !is_in_doubt && !is_contradicted && replica.disks.contains(&Disk::Consistent) {
             let replica = self.replica_mut(host, resource).expect("just seen");
             replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
-            self.raise_consistent_peers(host, resource);
         }
     }
 
-    /// Consistent peers follow a disk that has just become UpToDate, without a resync
-    /// (`sanitize_state`).
-    pub(crate) fn raise_consistent_peers(&mut self, host: &str, resource: &str) {
-        for peer in self.partition(host, resource) {
-            let replica = self.replica_mut(&peer, resource).expect("a replica");
-            if replica.peers.get(host).is_some_and(|link| link.is_heard()) {
-                replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
-            }
-        }
+    /// A connected Primary without a disk has seen another generation (`may_return_to_up_to_date`).
+    pub(super) fn is_contradicted(&self, host: &str, resource: &str) -> bool {
+        let replica = self.replica(host, resource).expect("a replica");
+        replica.connected().any(|(peer, _)| {
+            let exposed = self.exposed_by_primary(peer, resource);
+            exposed.is_some_and(|generation| generation != replica.current)
+        })
     }
 
-    /// The connected peers to which a Primary does not write. With DRBD 9 these are the Consistent
-    /// ones. A Primary without a disk also skips those with another generation than the one that it
-    /// reads, until its next generation.
+    /// The connected peers to which a Primary does not write. DRBD 9 writes to a disk that is
+    /// UpToDate or gets a resync (`drbd_should_do_remote`). A Primary without a disk also skips those
+    /// with another generation than the one that it reads, until its next generation.
     pub(crate) fn distrusted_peers(&self, host: &str, resource: &str) -> Vec<String> {
         let exposed = self.exposed_by_primary(host, resource);
-        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
-        let mut peers = self.partition(host, resource);
-        peers.retain(|peer| {
-            let replica = self.replica(peer, resource).expect("a replica");
-            is_v9 && peer != host && replica.disks.contains(&Disk::Consistent)
-                || replica.is_up_to_date() && exposed.is_some_and(|it| it != replica.current)
-        });
+        let is_v9 = self.is_v9(host);
+        let mut peers = Vec::new();
+        for (peer, link) in self.replica(host, resource).expect("a replica").connected() {
+            let other = self.replica(peer, resource).expect("a peer");
+            let is_written_to = link.is_up_to_date() || link.replication == Replication::SyncSource;
+            if is_v9 && !is_written_to && !other.client
+                || other.is_up_to_date() && exposed.is_some_and(|it| it != other.current)
+            {
+                peers.push(peer.clone());
+            }
+        }
         peers
     }
 
@@ -114,11 +114,25 @@ impl Fleet {
             return;
         };
         let replica = self.replica_mut(host, resource).expect("a replica");
-        if replica.current == exposed {
+        if replica.current == exposed && replica.sources().next().is_none() {
             replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
             replace(&mut replica.disks, &Disk::Outdated, &Disk::UpToDate);
         } else {
             replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
+            if !replica.is_diskless() && replica.sources().next().is_none() {
+                self.ask_for_resync(host, resource);
+            }
+        }
+    }
+
+    /// `drbd_try_to_get_resynced`.
+    fn ask_for_resync(&mut self, host: &str, resource: &str) {
+        for peer in self.heard_peers(host, resource) {
+            let ends = self.ends(resource, host, &peer);
+            let target = target_of(&ends, by_disk_states(&ends, strategy(&ends)));
+            if ends[1].replica.is_up_to_date() && target == Some(0) {
+                return self.begin_agreed_sync(resource, &ends, automatic(0));
+            }
         }
     }
 
@@ -163,7 +177,7 @@ impl Fleet {
         for (host, resource) in &unsettled {
             if let Some(primary) = self.far_primary(host, resource) {
                 self.miss_writes_of(&primary, host, resource);
-            } else {
+            } else if !self.is_v9(host) {
                 self.trust_consistent_disk(host, resource, FencingFlag::AsConfigured);
                 self.catch_up(host, resource);
             }
@@ -173,63 +187,22 @@ impl Fleet {
         }
     }
 
-    /// Both hosts learn through a third that this one gets no writes.
-    fn miss_writes_of(&mut self, primary: &str, host: &str, resource: &str) {
-        let replica = self.replica_mut(host, resource).expect("a replica");
-        if replica.role == Role::Primary {
-            return;
-        }
-        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
-        if let Some(link) = self.link_mut(primary, resource, host) {
-            replace(&mut link.seen_disks, &Disk::Unknown, &Disk::Outdated);
-        }
-    }
-
-    /// An older disk gets what it lacks from the connected peers that are UpToDate.
+    /// DRBD 8: an older disk gets what it lacks from a connected peer that is UpToDate.
     fn catch_up(&mut self, host: &str, resource: &str) {
-        let replica = self.replica(host, resource).expect("a replica");
-        let is_syncing = replica
-            .connected()
-            .any(|(_, link)| link.replication == Replication::SyncTarget);
-        if replica.is_up_to_date() || is_syncing {
+        let to = self.replica(host, resource).expect("a replica");
+        let Some(peer) = self.heard_peers(host, resource).pop() else {
+            return;
+        };
+        let from = self.replica(&peer, resource).expect("a peer");
+        if to.is_up_to_date() || to.sources().next().is_some() || !from.is_up_to_date() {
             return;
         }
-        let mut sources = self.partition(host, resource);
-        sources.retain(|peer| {
-            self.replica(peer, resource)
-                .is_some_and(|it| it.is_up_to_date())
-                && replica.peers[peer].is_heard()
-        });
-        if sources.is_empty() {
-            return;
-        }
-        if sources
-            .iter()
-            .any(|it| self.needs_resync(resource, it, host))
-        {
-            for source in sources {
-                self.begin_automatic_sync(resource, &source, host);
-            }
-            return;
-        }
-        if replica.stays_outdated {
-            return;
-        }
-        // With DRBD 9, an UpToDate peer does not end the doubt about an absent one.
-        if self.host(host).drbd != DrbdVersion::V9 || !replica.disks.contains(&Disk::Consistent) {
+        if from.current != to.current || from.data != to.data || to.is_inconsistent() {
+            self.begin_automatic_sync(resource, &peer, host);
+        } else {
             let replica = self.replica_mut(host, resource).expect("a replica");
             replica.disks.fill(Disk::UpToDate);
         }
-    }
-
-    fn needs_resync(&self, resource: &str, source: &str, target: &str) -> bool {
-        let [from, to] = [source, target].map(|it| self.replica(it, resource).expect("a replica"));
-        let has_missed_writes = if self.host(target).drbd == DrbdVersion::V9 {
-            from.has_gone_on_without(target)
-        } else {
-            from.data != to.data
-        };
-        from.current != to.current || has_missed_writes || to.disks.contains(&Disk::Inconsistent)
     }
 
     /// The disk below DRBD breaks, and DRBD detaches it (`on-io-error detach`).
@@ -256,29 +229,25 @@ impl Fleet {
 
     /// Its resyncs end, in both directions.
     pub fn detach(&mut self, host: &str, resource: &str) {
+        let is_v9 = self.is_v9(host);
         if let Some(replica) = self.replica_mut(host, resource) {
             if replica.is_up_to_date() {
                 replica.exposed = replica.current;
             }
+            // `primary_and_data_present`: the others go on without this disk.
+            let is_in_use = replica.role == Role::Primary || replica.is_beside_a_primary();
+            if is_v9 && is_in_use && replica.has_good_peer() {
+                replica.outdate();
+            }
+            if !replica.is_diskless() && !replica.client {
+                replica.detached = Some(replica.disks.clone());
+            }
             replica.disks.fill(Disk::Diskless);
             replica.size_limit = None;
+            replica.bump_on_write |= is_v9 && replica.role == Role::Primary;
         }
         for peer in self.other_hosts(host, resource) {
-            for (here, there) in [(host, peer.as_str()), (peer.as_str(), host)] {
-                if let Some(link) = self.link_mut(here, resource, there)
-                    && link.state == Connection::Connected
-                {
-                    link.replication = Replication::Established;
-                    (link.sync_until, link.stalled) = (None, None);
-                }
-            }
-        }
-        if self.host(host).drbd == DrbdVersion::V9
-            && let Some(resource) = self.resource_mut(resource)
-        {
-            for replica in resource.on.values_mut() {
-                replica.bump_on_write |= replica.role == Role::Primary;
-            }
+            self.end_sync(resource, host, &peer);
         }
         self.refresh_seen();
         // A Primary of DRBD 8 begins a generation when it hears of that (tests/real, story 67).
@@ -295,7 +264,60 @@ impl Fleet {
         }
     }
 
-    /// The disk has the states of its meta data, and each connected peer is compared with it
+    /// DRBD 9: the disk has the states of its meta data, and the disk of each connected peer is
+    /// compared with it (`D_NEGOTIATING`). It stays out if it agrees with none.
+    fn negotiate(&mut self, host: &str, resource: &str) {
+        let mut peers = self.heard_peers(host, resource);
+        peers.retain(|it| {
+            self.replica(it, resource)
+                .is_some_and(|it| !it.is_diskless())
+        });
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        let stored = replica.unattached.take().or(replica.detached.take());
+        let stored = stored.unwrap_or_else(|| vec![Disk::Inconsistent; replica.disks.len()]);
+        replica.disks.clone_from(&stored);
+        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Consistent);
+        let mut agreed = Vec::new();
+        for peer in &peers {
+            self.send_generations(peer, resource, host);
+            self.send_generations(host, resource, peer);
+            let ends = self.ends(resource, host, peer);
+            if let Ok(resync) = agreement_of_9(&ends, true) {
+                agreed.push((ends, resync));
+            }
+        }
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        if agreed.is_empty() && !peers.is_empty() {
+            replica.detached = Some(stored);
+            return replica.disks.fill(Disk::Diskless);
+        }
+        if replica.has_good_peer() {
+            replica.disks.fill(Disk::UpToDate);
+        }
+        self.trust_consistent_disk(host, resource, FencingFlag::AsConfigured);
+        let is_trusted = self
+            .replica(host, resource)
+            .is_some_and(Replica::is_up_to_date);
+        for (ends, resync) in agreed {
+            let Some(resync) = resync else {
+                continue;
+            };
+            // This host goes by its UpToDate disk, which the peer takes for as Consistent as its own.
+            let peer = &ends[1];
+            if resync.target == 0
+                && is_trusted
+                && peer.replica.disks.contains(&Disk::Consistent)
+                && strategy(&ends) == Strategy::TargetAfterCrash(0)
+            {
+                self.leave_both_as_sources(resource, host, peer.host);
+            } else {
+                self.begin_agreed_sync(resource, &ends, resync);
+            }
+        }
+        self.settle_links();
+    }
+
+    /// DRBD 8: the disk has the states of its meta data, and the connected peer is compared with it
     /// (`receive_state`, for `D_NEGOTIATING`).
     fn attach_late_disk(&mut self, host: &str, resource: &str, disks: Vec<Disk>) {
         let replica = self.replica_mut(host, resource).expect("a replica");
@@ -314,26 +336,32 @@ impl Fleet {
     /// A disk that was detached is taken for old until a peer has been compared with it. Between two
     /// Secondaries, DRBD 8 makes a newer one the source of a resync (seen on real hosts).
     pub fn attach_backing_disk(&mut self, host: &str, resource: &str) {
-        let is_v9 = self.host(host).drbd == DrbdVersion::V9;
+        let replica = self.replica(host, resource);
+        if replica.is_none_or(|it| it.client || !it.is_diskless()) {
+            return;
+        }
+        if self.is_v9(host) {
+            return self.negotiate(host, resource);
+        }
         let is_newer = self.replica(host, resource).is_some_and(|it| {
             let is_older =
                 |peer: &str| self.compare(resource, host, peer) == Comparison::FirstNewer;
             let mut peers = it.connected();
-            it.is_diskless()
-                && it.role == Role::Secondary
+            it.role == Role::Secondary
                 && peers.any(|(peer, link)| link.seen_role == Role::Secondary && is_older(peer))
         });
-        let Some(replica) = self.replica_mut(host, resource).filter(|r| !r.client) else {
-            return;
-        };
+        let replica = self.replica_mut(host, resource).expect("just seen");
         // In DRBD 8 it is an option of the disk, so `drbdadm attach` takes it from drbd.conf.
-        if !is_v9 && replica.is_diskless() {
-            replica.options.fencing = replica.configured.fencing.clone();
-        }
+        replica.options.fencing = replica.configured.fencing.clone();
+        let detached = replica.detached.take();
         if let Some(disks) = replica.unattached.take() {
             return self.attach_late_disk(host, resource, disks);
         }
-        if is_newer && !is_v9 {
+        let lacks_disk = |(_, link): (_, &PeerLink)| link.seen_disks.contains(&Disk::Diskless);
+        if let Some(disks) = detached.filter(|_| replica.connected().all(lacks_disk)) {
+            return self.attach_late_disk(host, resource, disks);
+        }
+        if is_newer {
             let disks = vec![Disk::UpToDate; replica.disks.len()];
             return self.attach_late_disk(host, resource, disks);
         }

@@ -163,10 +163,12 @@ pub struct Replica {
     /// It lost its power while it was Primary, and has not compared its data with a peer since.
     #[serde(default)]
     pub crashed: bool,
-    /// `outdate` has marked it. An equal peer that is connected already does not end that. A new
-    /// connection does, or a peer that stops being Primary (`sanitize_state`).
+    /// DRBD 9: it lost its quorum while it was Primary, and has had none since.
     #[serde(default)]
-    pub stays_outdated: bool,
+    pub has_lost_quorum: bool,
+    /// The states in the meta data of a disk that was detached.
+    #[serde(default)]
+    pub detached: Option<Vec<Disk>>,
     /// How many KiB of the disk have changed without DRBD's knowledge.
     #[serde(default)]
     pub corrupt: u64,
@@ -243,6 +245,15 @@ pub struct PeerLink {
     /// The connection was lost at least once since the resource came up (`UUID_FLAG_RECONNECT`).
     #[serde(default)]
     pub was_lost: bool,
+    /// The generation that the target had when the last resync began (`rs_start_uuid`).
+    #[serde(default)]
+    pub synced_from: u64,
+    /// The running resync has begun because its source lost the Primary.
+    #[serde(default)]
+    pub may_reconcile_late: bool,
+    /// A promotion was forced here, and the peer has sent no state since (`CONSIDER_RESYNC`).
+    #[serde(default)]
+    pub considers_resync: bool,
 }
 
 /// Why the kernel refuses a change of role (`drbd_strings.c`).
@@ -329,7 +340,8 @@ impl Replica {
             quorate: false,
             suspended_by_user: false,
             crashed: false,
-            stays_outdated: false,
+            has_lost_quorum: false,
+            detached: None,
             corrupt: 0,
             current: generation,
             exposed: generation,
@@ -348,6 +360,61 @@ impl Replica {
 
     pub fn is_up_to_date(&self) -> bool {
         self.disks.iter().all(|d| *d == Disk::UpToDate)
+    }
+
+    pub(crate) fn is_inconsistent(&self) -> bool {
+        self.disks.contains(&Disk::Inconsistent)
+    }
+
+    pub(crate) fn needs_resync(&self) -> bool {
+        fencing::is_old(&self.disks)
+    }
+
+    pub(crate) fn may_be_newest(&self) -> bool {
+        self.is_up_to_date() || self.disks.contains(&Disk::Consistent)
+    }
+
+    /// Its own disk or that of a connected peer is UpToDate.
+    pub fn has_data(&self) -> bool {
+        self.is_up_to_date() || self.has_good_peer()
+    }
+
+    /// Whether that has changed the disk.
+    pub(crate) fn outdate(&mut self) -> bool {
+        let changes = self.may_be_newest();
+        replace(&mut self.disks, &Disk::UpToDate, &Disk::Outdated);
+        replace(&mut self.disks, &Disk::Consistent, &Disk::Outdated);
+        changes
+    }
+
+    /// An Outdated disk takes the better state of a peer's, unless it waits for a resync.
+    pub(crate) fn follow(&mut self, theirs: &Disk) {
+        if matches!(theirs, Disk::Consistent | Disk::UpToDate) && !self.waits_for_a_bitmap() {
+            replace(&mut self.disks, &Disk::Outdated, theirs);
+        }
+    }
+
+    /// Its disk is Outdated at best meanwhile, and its writes wait (`state_is_stable`).
+    pub(crate) fn waits_for_a_bitmap(&self) -> bool {
+        let mut links = self.peers.values();
+        links.any(|link| link.replication == Replication::BitMapTarget)
+    }
+
+    pub(crate) fn is_beside_a_primary(&self) -> bool {
+        let mut links = self.connected();
+        links.any(|(_, link)| link.seen_role == Role::Primary)
+    }
+
+    /// No other host can change its data (`drbd_device_stable`).
+    pub(crate) fn is_stable(&self) -> bool {
+        self.role == Role::Primary || !self.is_beside_a_primary()
+    }
+
+    /// The peers from which it gets a resync.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &String> {
+        let links = self.peers.iter();
+        let targets = links.filter(|(_, link)| link.replication == Replication::SyncTarget);
+        targets.map(|(peer, _)| peer)
     }
 
     /// The peers that this host sees as Connected.
@@ -397,7 +464,8 @@ impl Replica {
         self.writes = Writes::default();
         self.data.fill(BTreeMap::new());
         (self.blank, self.broken, self.crashed) = (false, false, false);
-        self.unattached = None;
+        (self.unattached, self.detached) = (None, None);
+        self.has_lost_quorum = false;
         self.corrupt = 0;
         for link in self.peers.values_mut() {
             (link.base, link.written, link.marked, link.differing) = (0, 0, 0, 0);
@@ -436,6 +504,12 @@ impl Replica {
         if let Some(disks) = self.unattached.take() {
             self.disks = disks;
         }
+        if !self.broken
+            && !self.blank
+            && let Some(disks) = self.detached.take()
+        {
+            self.disks = disks;
+        }
         self.up = false;
         self.role = Role::Secondary;
         self.explicit = false;
@@ -447,6 +521,7 @@ impl Replica {
             link.state = Connection::StandAlone;
             link.suspended = false;
             link.was_lost = false;
+            link.discard = false;
             link.forget();
             // The meta data has one flag for both.
             replace(&mut link.seen_disks, &Disk::Inconsistent, &Disk::Outdated);
@@ -473,6 +548,9 @@ impl PeerLink {
             connected_at: 0,
             suspended: false,
             was_lost: false,
+            synced_from: 0,
+            may_reconcile_late: false,
+            considers_resync: false,
         }
     }
 
@@ -490,6 +568,26 @@ impl PeerLink {
         self.seen_disks.iter().all(|disk| *disk == Disk::UpToDate)
     }
 
+    /// How it shows a disk of the peer. A source takes its target for no better than its own state
+    /// implies.
+    fn shown_disk<'a>(&self, disk: &'a Disk) -> &'a Disk {
+        match (&self.replication, disk) {
+            (_, Disk::Diskless) => disk,
+            (Replication::SyncSource, _) => &Disk::Inconsistent,
+            (Replication::BitMapSource, Disk::UpToDate) => &Disk::Consistent,
+            _ => disk,
+        }
+    }
+
+    pub(crate) fn shown_disks(&self, disks: &[Disk]) -> Vec<Disk> {
+        disks.iter().map(|it| self.shown_disk(it).clone()).collect()
+    }
+
+    pub(crate) fn shows(&self, disks: &[Disk]) -> bool {
+        let shown = disks.iter().map(|it| self.shown_disk(it));
+        shown.eq(&self.seen_disks)
+    }
+
     /// Forgets the peer's role, and its disks unless they were known to be outdated or
     /// inconsistent.
     pub(crate) fn forget(&mut self) {
@@ -498,6 +596,7 @@ impl PeerLink {
         self.silent_since = None;
         self.sync_until = None;
         self.stalled = None;
+        self.considers_resync = false;
         for disk in &mut self.seen_disks {
             if !matches!(disk, Disk::Inconsistent | Disk::Outdated) {
                 *disk = Disk::Unknown;
@@ -513,6 +612,10 @@ pub(crate) fn replace(disks: &mut [Disk], from: &Disk, to: &Disk) {
 }
 
 impl Fleet {
+    pub(crate) fn is_v9(&self, host: &str) -> bool {
+        self.host(host).drbd == DrbdVersion::V9
+    }
+
     pub fn replica(&self, host: &str, resource: &str) -> Option<&Replica> {
         self.resource(resource)?.on.get(host)
     }
@@ -576,7 +679,8 @@ impl Fleet {
             Some(Refusal::NoUpToDate | Refusal::PeerNotOutdated)
         );
         let is_raised = force && self.overrule(host, resource);
-        let is_fresh = self.misses_a_peer_anew(host, resource);
+        self.count_votes();
+        let is_fresh = !v9 && self.misses_a_peer_anew(host, resource);
         let replica = self.replica_mut(host, resource).expect("just seen");
         let is_unfenced = replica.needs_no_fence();
         if !v9 && is_raised {
@@ -592,12 +696,9 @@ impl Fleet {
         }
         let is_alone = replica.connected().count() < replica.peers.len();
         if v9 && (is_forced || is_unfenced) {
-            if is_raised || is_unfenced {
-                self.raise_consistent_peers(host, resource);
-            }
             self.begin_forced_generation(host, resource);
         } else if v9 {
-            replica.bump_on_write = is_fresh;
+            replica.bump_on_write = true;
         } else if is_fresh || (is_alone && is_raised) {
             self.begin_generation(host, resource);
         }
@@ -607,6 +708,12 @@ impl Fleet {
         ));
         self.refresh_seen();
         self.settle_disks();
+        for peer in self.other_hosts(host, resource) {
+            self.learn_of_far_peer(host, resource, &peer);
+            if let Some(link) = self.link_mut(host, resource, &peer) {
+                link.considers_resync |= v9 && (is_forced || is_unfenced) && link.is_heard();
+            }
+        }
         Ok(())
     }
 
@@ -623,6 +730,8 @@ impl Fleet {
             let replica = self.replica_mut(host, resource).expect("a replica");
             for link in replica.peers.values_mut() {
                 replace(&mut link.seen_disks, &Disk::Unknown, &Disk::Outdated);
+                // `check_may_resume_io_after_fencing`
+                link.suspended = false;
             }
         }
         is_raised
@@ -678,11 +787,6 @@ impl Fleet {
         replica.role = Role::Secondary;
         replica.explicit = false;
         replica.bump_on_write = false;
-        for peer in self.partition(host, resource) {
-            self.replica_mut(&peer, resource)
-                .expect("a peer")
-                .stays_outdated = false;
-        }
         self.log(format!("{host}: {resource} is Secondary"));
         self.refresh_seen();
         Ok(())
@@ -796,32 +900,6 @@ impl Fleet {
         }
     }
 
-    /// DRBD 9: a replica that is taken down while a peer is Primary outdates itself. With fencing
-    /// or a quorum all its peers note that. Fencing does not let a tiebreaker go.
-    fn leave_primaries(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
-        let v9 = self.host(host).drbd == DrbdVersion::V9;
-        let replica = self.replica_mut(host, resource).expect("a replica");
-        let primary = replica
-            .connected()
-            .find(|(_, link)| link.seen_role == Role::Primary && link.silent_since.is_none());
-        let Some((primary, _)) = primary.filter(|_| v9) else {
-            return Ok(());
-        };
-        let is_fenced = replica
-            .options
-            .net(primary)
-            .fencing
-            .prevents_lone_promotion();
-        if replica.client && is_fenced {
-            return Err(Refusal::Declined);
-        }
-        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
-        if is_fenced || replica.options.quorum {
-            self.refresh_seen();
-        }
-        Ok(())
-    }
-
     pub fn drbd_down(&mut self, host: &str, resource: &str) -> Result<(), Refusal> {
         let Some(replica) = self.replica(host, resource) else {
             return Ok(());
@@ -830,12 +908,12 @@ impl Fleet {
             return Ok(());
         }
         self.demote(host, resource)?;
-        self.leave_primaries(host, resource)?;
         let peers: Vec<String> = self
             .replica(host, resource)
             .map(|r| r.peers.keys().cloned().collect())
             .unwrap_or_default();
         for peer in peers {
+            self.may_disconnect(host, resource, &peer)?;
             self.disconnect(host, resource, &peer);
         }
         if let Some(replica) = self.replica_mut(host, resource) {

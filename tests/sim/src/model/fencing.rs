@@ -57,13 +57,6 @@ impl Fleet {
         suspended
     }
 
-    /// The peer was disconnected and marked Outdated, so its handler need not be called.
-    pub(crate) fn needs_no_fencing(&mut self, host: &str, resource: &str, peer: &str) {
-        self.handler_calls
-            .retain(|call| (&*call.host, &*call.resource, &*call.peer) != (host, resource, peer));
-        self.resume(host, resource, peer);
-    }
-
     pub(crate) fn resume(&mut self, host: &str, resource: &str, peer: &str) {
         let link = self.link_mut(host, resource, peer);
         if link.is_some_and(|link| std::mem::take(&mut link.suspended)) {

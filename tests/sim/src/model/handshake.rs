@@ -1,229 +1,182 @@
-//! What two replicas agree on when they connect (`drbd_receiver.c`, `drbd_sync_handshake`).
+//! What happens when two replicas connect. [`super::comparison`] finds the direction of a resync.
 
+use crate::model::Fleet;
+use crate::model::comparison::{Agreement, End, Ends, agreement_of_8, agreement_of_9, only};
+use crate::model::disks::FencingFlag;
 use crate::model::drbd::replace;
-use crate::model::sync::Comparison;
-use crate::model::{Fleet, PeerLink, Replica};
-use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
-
-/// One of the two, as it was before they met.
-struct End<'a> {
-    host: &'a str,
-    peer: &'a str,
-    replica: Replica,
-}
-
-impl End<'_> {
-    fn link(&self) -> &PeerLink {
-        &self.replica.peers[self.peer]
-    }
-
-    fn is_primary(&self) -> bool {
-        self.replica.role == Role::Primary
-    }
-
-    fn allows_two(&self) -> bool {
-        self.replica.options.net(self.peer).two_primaries
-    }
-
-    fn is_beside_a_primary(&self) -> bool {
-        let mut links = self.replica.connected();
-        links.any(|(_, link)| link.seen_role == Role::Primary)
-    }
-
-    /// How good the state of its disk is; more is better.
-    fn rank(&self) -> usize {
-        let states = [Disk::Inconsistent, Disk::Outdated, Disk::Consistent];
-        let worst = states.iter().position(|it| self.replica.disks.contains(it));
-        worst.unwrap_or(states.len())
-    }
-
-    fn is_whole(&self) -> bool {
-        let mut disks = self.replica.disks.iter();
-        disks.all(|disk| matches!(disk, Disk::UpToDate | Disk::Consistent))
-    }
-}
-
-/// The one of the two of which this is true, unless it is true of both.
-fn only<'a>(ends: &'a [End<'a>; 2], is: impl Fn(&End<'_>) -> bool) -> Option<&'a End<'a>> {
-    match ends {
-        [first, second] if is(first) == is(second) => None,
-        _ => ends.iter().find(|end| is(end)),
-    }
-}
-
-/// The end whose changes are discarded after a split brain. The quorum comes before the policies,
-/// and those before `--discard-my-data`.
-fn loser<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
-    only(ends, |end| !end.replica.has_quorum())
-        .or_else(|| loser_by_policy(ends))
-        .or_else(|| only(ends, |end| end.link().discard))
-}
-
-fn loser_by_policy<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
-    let policies = &ends[0].replica.options.after_sb;
-    if *policies != ends[1].replica.options.after_sb {
-        return None;
-    }
-    let unchanged = ends
-        .iter()
-        .filter(|_| policies[0].as_deref() == Some("discard-zero-changes"))
-        .find(|end| end.link().out_of_sync() == 0);
-    let primaries = ends.iter().filter(|end| end.is_primary()).count();
-    match (primaries, policies[1].as_deref()) {
-        (0, _) => unchanged,
-        (1, Some("consensus")) => unchanged.filter(|end| !end.is_primary()),
-        (1, Some("discard-secondary")) => only(ends, |end| !end.is_primary()),
-        _ => None,
-    }
-}
-
-/// DRBD 9: the target of a resync between two disks of one generation (`drbd_uuid_compare`). Neither
-/// the data nor the marks in the bitmaps count.
-fn target_within_generation<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
-    // One still has a bitmap UUID for the other, which got the generation from a third host.
-    only(ends, |end| !end.replica.has_gone_on_without(end.peer))
-        .or_else(|| only(ends, |end| end.replica.disks.contains(&Disk::Inconsistent)))
-        .or_else(|| target_after_lost_quorum(ends))
-        .or_else(|| target_after_crash(ends))
-}
-
-/// DRBD 9: a Primary that has lost its quorum is the source for a peer that has booted since (rule
-/// `lost-quorum`).
-fn target_after_lost_quorum<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
-    only(ends, |end| !end.is_primary() || end.replica.has_quorum())
-        .filter(|end| !end.is_primary() && !end.link().was_lost)
-}
-
-/// DRBD 9: a crashed Primary gets the data of a peer that has stayed up. If both were off, it is the
-/// source (rule `both-off`). The states of the disks and the roles come before that.
-fn target_after_crash<'a>(ends: &'a [End<'a>; 2]) -> Option<&'a End<'a>> {
-    let has_crashed = |end: &End<'_>| end.replica.crashed && !end.link().was_lost;
-    if !ends.iter().any(has_crashed) || ends.iter().all(End::is_primary) {
-        return None;
-    }
-    let worst = ends[0].rank().min(ends[1].rank());
-    only(ends, |end| end.rank() == worst)
-        .or_else(|| only(ends, |end| !end.is_primary()))
-        .or_else(|| only(ends, |end| !end.link().was_lost))
-        .or_else(|| only(ends, |end| !end.replica.crashed))
-        .or(ends.first())
-}
+use crate::model::races::Race;
+use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
 
 /// Why their roles and options do not go together.
-fn conflict(ends: &[End<'_>; 2]) -> Option<&'static str> {
-    if ends[0].allows_two() != ends[1].allows_two() {
+fn conflict(ends: &Ends<'_>) -> Option<&'static str> {
+    let allows_two = |end: &End<'_>| end.replica.options.net(end.peer).two_primaries;
+    if only(ends, allows_two).is_some() {
         return Some("incompatible allow-two-primaries settings");
     }
-    if ends[0].allows_two() {
+    if allows_two(&ends[0]) {
         return None;
     }
     if ends.iter().all(End::is_primary) {
         return Some("both Primary, which is not allowed");
     }
-    let meets_two = ends
-        .iter()
-        .any(|end| end.is_primary() && end.is_beside_a_primary());
+    let knows_a_third = |end: &End<'_>| {
+        let mut links = end.replica.connected();
+        links.any(|(peer, link)| peer != end.peer && link.seen_role == Role::Primary)
+    };
+    let meets_two = ends.iter().any(End::is_primary) && ends.iter().any(knows_a_third);
     meets_two.then_some("two others are Primary")
+}
+
+/// A diskless replica is neither the source nor the target of a resync.
+fn have_disks(ends: &Ends<'_>) -> bool {
+    !ends.iter().any(|end| end.replica.is_diskless())
 }
 
 impl Fleet {
     pub(crate) fn handshake(&mut self, resource: &str, a: &str, b: &str) {
-        let ends = [(a, b), (b, a)].map(|(host, peer)| End {
-            host,
-            peer,
-            replica: self.replica(host, resource).expect("a replica").clone(),
-        });
-        if let Some(why) = conflict(&ends) {
-            if ends.iter().all(End::is_primary)
-                && let Some(frozen) = only(&ends, |end| !end.replica.has_quorum())
-            {
-                let replica = self.replica_mut(frozen.host, resource).expect("a replica");
-                replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
-            }
-            return self.refuse_connection(resource, a, b, why);
+        let is_v9 = self.is_v9(a);
+        if is_v9 {
+            self.send_generations(a, resource, b);
+            self.send_generations(b, resource, a);
         }
-        let meets_other_data = ends.iter().any(|end| {
+        let mut ends = self.ends(resource, a, b);
+        for end in &mut ends {
+            if end.generation != end.replica.current
+                && self.races.happens(Race::ConnectsBeforeResyncBegins)
+            {
+                end.generation = end.replica.current;
+            }
+        }
+        if ends.iter().all(End::is_primary)
+            && conflict(&ends).is_some()
+            && let Some(frozen) = only(&ends, |end| !end.replica.has_quorum())
+        {
+            let replica = self.replica_mut(ends[frozen].host, resource);
+            let disks = &mut replica.expect("a replica").disks;
+            replace(disks, &Disk::UpToDate, &Disk::Outdated);
+        }
+        let has_other_data = |end: &&End<'_>| {
             let exposed = self.exposed_by_primary(end.peer, resource);
             !end.replica.is_diskless() && exposed.is_some_and(|it| it != end.replica.current)
-        });
-        let is_v9 = self.host(a).drbd == DrbdVersion::V9;
-        // `receive_uuids`: "Can only connect to data with current UUID".
-        if meets_other_data && !is_v9 {
-            return self.refuse_connection(resource, a, b, "the Primary has seen other data");
-        }
-        // A diskless replica is neither the source nor the target of a resync.
-        let are_compared = !ends.iter().any(|end| end.replica.is_diskless());
-        let comparison = self.compare(resource, a, b);
-        let older = match comparison {
-            _ if !are_compared => None,
-            // DRBD 8: the bitmap of the one that has written has those blocks.
-            Comparison::Same if !is_v9 && ends[0].replica.data != ends[1].replica.data => {
-                only(&ends, |end| end.link().written == 0)
-            }
-            Comparison::Same => None,
-            Comparison::FirstNewer => Some(&ends[1]),
-            Comparison::SecondNewer => Some(&ends[0]),
-            // "Unrelated data, aborting!" comes before all that could choose a loser.
-            Comparison::SplitBrain if !ends[0].replica.is_related_to(&ends[1].replica) => {
-                return self.refuse_connection(resource, a, b, "unrelated data");
-            }
-            Comparison::SplitBrain => match loser(&ends) {
-                None => return self.refuse_connection(resource, a, b, "split brain"),
-                loser => loser,
-            },
         };
-        if older.is_some_and(End::is_primary) {
-            return self.refuse_connection(resource, a, b, "the older end is Primary");
+        if !is_v9
+            && conflict(&ends).is_none()
+            && let Some(end) = ends.iter().find(has_other_data)
+        {
+            return self.turn_away(end.peer, resource, end.host);
         }
-        let target = match older {
-            None if are_compared && is_v9 => target_within_generation(&ends),
-            // One lacks blocks, after an interrupted resync or with a new disk.
-            None if are_compared => only(&ends, |end| !end.is_whole()),
-            older => older,
+        let resync = match self.agreement(resource, &ends) {
+            Ok(resync) => resync,
+            Err(why) => return self.refuse_connection(resource, a, b, why),
         };
-        let now = self.clock;
-        for end in &ends {
-            self.meet_diskless_primary(end.host, resource, end.peer);
-            let replica = self.replica_mut(end.host, resource).expect("a replica");
-            replica.stays_outdated = false;
-            // "D_CONSISTENT and D_OUTDATED vanish when we get connected" (`sanitize_state`)
-            if !is_v9 && !are_compared {
-                replace(&mut replica.disks, &Disk::Outdated, &Disk::UpToDate);
-            }
-            replica.crashed &= is_v9 || !are_compared;
-            let link = replica.peers.get_mut(end.peer).expect("a connection");
+        for (end, other) in [(&ends[0], &ends[1]), (&ends[1], &ends[0])] {
+            let now = self.clock;
+            let link = self.link_mut(end.host, resource, end.peer);
+            let link = link.expect("a connection");
             link.state = Connection::Connected;
             link.connected_at = now;
             link.replication = Replication::Established;
+            link.seen_role = other.replica.role.clone();
+            link.seen_disks = other.replica.disks.clone();
             link.discard = false;
             link.suspended = false;
             link.silent_since = None;
-            if target.is_none() && is_v9 && are_compared {
-                // "cleared bm UUID and bitmap": the marks go, and nothing is copied.
-                link.differing = 0;
-                if ends
-                    .iter()
-                    .any(|it| it.replica.disks.contains(&Disk::Consistent))
-                {
-                    replace(&mut replica.disks, &Disk::Outdated, &Disk::Consistent);
-                }
-            }
-            if target.is_none() && (are_compared || !is_v9) {
-                replica.clear_bitmap(end.peer);
-            }
         }
         self.log(format!("{a}–{b}: {resource} connected"));
         self.share_size_limit(resource, a, b);
-        if target.is_none() && are_compared && !is_v9 && ends.iter().any(End::is_primary) {
-            self.grow_without_resync(resource, a, b);
+        if is_v9 {
+            self.join_9(resource, &ends, resync.map(|it| &ends[it.target]));
+        } else {
+            self.join_8(resource, &ends, resync.is_some());
         }
-        match target {
-            Some(target) if comparison == Comparison::SplitBrain => {
-                self.begin_sync(resource, target.peer, target.host)
-            }
-            Some(target) => self.begin_automatic_sync(resource, target.peer, target.host),
+        match resync {
+            Some(resync) => self.begin_agreed_sync(resource, &ends, resync),
             None => self.refresh_seen(),
         }
+    }
+
+    fn agreement(&self, resource: &str, ends: &Ends<'_>) -> Agreement {
+        if let Some(why) = conflict(ends) {
+            Err(why)
+        } else if !have_disks(ends) {
+            Ok(None)
+        } else if self.is_v9(ends[0].host) {
+            agreement_of_9(ends, false)
+        } else {
+            agreement_of_8(ends, self.compare(resource, ends[0].host, ends[0].peer))
+        }
+    }
+
+    fn join_8(&mut self, resource: &str, ends: &Ends<'_>, needs_resync: bool) {
+        for end in ends {
+            self.meet_diskless_primary(end.host, resource, end.peer);
+            let replica = self.replica_mut(end.host, resource).expect("a replica");
+            if have_disks(ends) {
+                replica.crashed = false;
+            } else {
+                // "D_CONSISTENT and D_OUTDATED vanish when we get connected" (`sanitize_state`)
+                replace(&mut replica.disks, &Disk::Outdated, &Disk::UpToDate);
+            }
+            if !needs_resync && have_disks(ends) {
+                replica.clear_bitmap(end.peer);
+            }
+        }
+        if !needs_resync && have_disks(ends) && ends.iter().any(End::is_primary) {
+            self.grow_without_resync(resource, ends[0].host, ends[0].peer);
+        }
+    }
+
+    /// The rules of `sanitize_state` for a new connection.
+    fn join_9(&mut self, resource: &str, ends: &Ends<'_>, target: Option<&End<'_>>) {
+        for (end, other) in [(&ends[0], &ends[1]), (&ends[1], &ends[0])] {
+            let replica = self.replica_mut(end.host, resource).expect("a replica");
+            if target.is_none() && have_disks(ends) {
+                if other.replica.is_stable() {
+                    replica.follow(&other.replica.disks[0]);
+                }
+                // "cleared bm UUID and bitmap": the marks go, and nothing is copied.
+                if replica.current == other.replica.current
+                    && !ends.iter().any(|it| it.replica.is_inconsistent())
+                {
+                    replica.clear_bitmap(end.peer);
+                    replica.peers.get_mut(end.peer).expect("a peer").differing = 0;
+                }
+            }
+            self.trust_consistent_disk(end.host, resource, FencingFlag::AsConfigured);
+            self.meet_diskless_primary(end.host, resource, end.peer);
+            if let Some(primary) = self.far_primary(end.host, resource) {
+                self.miss_writes_of(&primary, end.host, resource);
+            }
+            if other.is_primary() {
+                self.abort_syncs_from_weak_sources(end.host, resource, end.peer);
+                // It tells its peers that it is no longer stable.
+                for peer in self.heard_peers(end.host, resource) {
+                    if peer != end.peer || target.is_none() {
+                        self.send_generations(end.host, resource, &peer);
+                    }
+                }
+            }
+        }
+        if let Some(target) = target {
+            let replica = self.replica_mut(target.host, resource).expect("a replica");
+            replica.outdate();
+        }
+        // A Primary that regains its quorum begins its generation before any resync.
+        self.count_votes();
+    }
+
+    /// DRBD 8: "Can only connect to data with current UUID" (`receive_uuids`). The other end has taken
+    /// itself for connected by then, and so for the only good disk of that Primary.
+    fn turn_away(&mut self, primary: &str, resource: &str, host: &str) {
+        let link = self.link_mut(primary, resource, host).expect("a peer");
+        link.state = Connection::StandAlone;
+        let replica = self.replica_mut(host, resource).expect("a replica");
+        replace(&mut replica.disks, &Disk::Consistent, &Disk::UpToDate);
+        if replica.is_up_to_date() {
+            self.write_without_peer(host, resource, primary);
+        }
+        let why = "the Primary has seen other data";
+        self.log(format!("{primary}–{host}: {resource} StandAlone: {why}"));
     }
 
     fn refuse_connection(&mut self, resource: &str, a: &str, b: &str, why: &str) {

@@ -4,6 +4,7 @@
 //! generator. The programs (`crate::programs`) print this state, and change it only through the
 //! functions here.
 
+mod comparison;
 mod disks;
 pub mod domu_config;
 pub mod drbd;
@@ -13,9 +14,12 @@ mod handshake;
 pub mod hosts;
 pub mod links;
 pub mod lvm;
+mod neighbours;
 pub mod net_options;
 mod quorum;
+pub mod races;
 pub mod resource_files;
+mod resync;
 pub mod stacked;
 pub mod sync;
 pub mod time;
@@ -72,6 +76,8 @@ pub struct Fleet {
     pub removed_disks: BTreeSet<String>,
     /// The abnormal behaviour that a test has asked for.
     pub quirks: Vec<Quirk>,
+    #[serde(default)]
+    pub races: races::Races,
     pub next_pid: Pid,
     pub next_generation: u64,
     /// A log of everything that happened, one line each.

@@ -4,7 +4,7 @@
 
 use crate::model::fencing::is_old;
 use crate::model::{Fleet, Replica, Resource};
-use xen_drbd::core::drbd::Connection;
+use xen_drbd::core::drbd::{Connection, Disk, Role};
 
 /// The hosts of a resource, as one of them counts them.
 #[derive(Default)]
@@ -20,12 +20,15 @@ impl Votes {
     fn count(resource: &Resource, replica: &Replica) -> Votes {
         let mut votes = Votes {
             present: usize::from(!replica.is_diskless()),
+            unknown: usize::from(replica.is_diskless() && !replica.client),
             ..Votes::default()
         };
         for (peer, link) in &replica.peers {
             let is_client = resource.on.get(peer).is_some_and(|other| other.client);
             let is_connected = link.state == Connection::Connected;
-            if is_client && is_connected {
+            // A host that has lost its own disk does not count on a peer without one.
+            let lacks_disk = replica.is_diskless() && link.seen_disks.contains(&Disk::Diskless);
+            if is_connected && (is_client || lacks_disk) {
                 votes.tiebreakers += 1;
             } else if is_client {
                 votes.absent_tiebreakers += 1;
@@ -63,6 +66,7 @@ fn has_quorum(resource: &Resource, replica: &Replica) -> bool {
 
 impl Fleet {
     pub(crate) fn count_votes(&mut self) {
+        let mut resumed = Vec::new();
         for resource in &mut self.resources {
             let mut results = Vec::new();
             for (host, replica) in &resource.on {
@@ -74,8 +78,18 @@ impl Fleet {
                 }
             }
             for (host, quorate) in results {
-                resource.on.get_mut(&host).expect("just seen").quorate = quorate;
+                let replica = resource.on.get_mut(&host).expect("just seen");
+                let was_suspended = !replica.suspensions().is_empty();
+                replica.quorate = quorate;
+                replica.has_lost_quorum = !quorate && replica.role == Role::Primary;
+                if was_suspended && replica.suspensions().is_empty() && replica.bump_on_write {
+                    resumed.push((host, resource.name.clone()));
+                }
             }
+        }
+        // The writes that have waited belong to a new generation (`susp_uuid`).
+        for (host, resource) in resumed {
+            self.begin_generation(&host, &resource);
         }
     }
 }

@@ -27,6 +27,10 @@ impl Writes {
         writers.all(|(writer, runs)| runs.iter().all(|run| self.has_run(writer, run)))
     }
 
+    pub fn has(&self, writer: &str, number: u64) -> bool {
+        self.has_run(writer, &(number..number + 1))
+    }
+
     fn has_run(&self, writer: &str, run: &Range<u64>) -> bool {
         let mut ours = self.0.get(writer).into_iter().flatten();
         ours.any(|it| it.start <= run.start && run.end <= it.end)
@@ -73,6 +77,9 @@ impl Fleet {
     /// Records it as a violation if this resync, which nobody has asked for, destroys writes.
     pub(crate) fn check_overwrite(&mut self, resource: &str, source: &str, target: &str) {
         let from = self.replica(source, resource).expect("a replica");
+        // A source that gets a resync itself waits for that, and then has the data of its own source.
+        let first = from.sources().find_map(|it| self.replica(it, resource));
+        let from = first.unwrap_or(from);
         let to = self.replica(target, resource).expect("a replica");
         if !to.disks.contains(&Disk::Inconsistent) && !from.writes.includes(&to.writes) {
             let text = format!("{resource}: {source} overwrites newer data on {target}");

@@ -3,13 +3,13 @@
 
 use crate::model::Fleet;
 use crate::model::drbd::JUST_CREATED;
-use crate::model::drbd::{Refusal, replace};
+use crate::model::drbd::Refusal;
 use crate::model::lvm::LogicalVolume;
 use crate::model::net_options::NetRefusal;
 use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
 use crate::programs::{Ctx, Printed, drbdadm_disk};
-use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Role};
+use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing, Role};
 
 /// Runs a command for each resource on the command line.
 pub fn run(ctx: &Ctx<'_>, command: &str, arguments: &Arguments<'_>) -> Printed {
@@ -190,24 +190,23 @@ fn action(
 }
 
 pub fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
-    if let Some(replica) = f.replica_mut(host, name) {
-        replace(&mut replica.disks, &Disk::UpToDate, &Disk::Outdated);
-        replace(&mut replica.disks, &Disk::Consistent, &Disk::Outdated);
-        replica.stays_outdated = true;
+    let is_v9 = f.host(host).drbd == DrbdVersion::V9;
+    // With DRBD 8 the mark vanishes at once while it is connected (`sanitize_state`).
+    if let Some(replica) = f.replica_mut(host, name)
+        && (is_v9 || replica.connected().next().is_none())
+    {
+        replica.outdate();
     }
     f.refresh_seen();
     Printed::ok("")
 }
 
-/// DRBD refuses to outdate a Primary. 8.4 also refuses for a connected replica, and 9 only beside a
-/// Primary (`local_disk_may_be_outdated`).
+/// DRBD refuses to outdate a Primary, and DRBD 9 also its neighbour (`local_disk_may_be_outdated`).
 pub fn may_be_outdated(f: &Fleet, host: &str, name: &str) -> bool {
     let replica = f.replica(host, name);
     let is_v9 = f.host(host).drbd == DrbdVersion::V9;
-    replica.is_some_and(|r| {
-        let mut peers = r.connected();
-        r.role != Role::Primary && peers.all(|(_, link)| is_v9 && link.seen_role != Role::Primary)
-    })
+    replica
+        .is_some_and(|r| r.role != Role::Primary && (!is_v9 || r.is_stable() || !r.may_be_newest()))
 }
 
 fn minor(f: &Fleet, name: &str) -> u32 {
@@ -546,6 +545,10 @@ fn disconnect(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Tar
                 10,
                 unknown_connection("disconnect", &addresses(f, host, &peer, port)),
             );
+        } else if arguments.options.contains(&"--force") {
+            f.drop_connection(host, name, &peer);
+        } else if let Err(refusal) = f.may_disconnect(host, name, &peer) {
+            return role_result(f, arguments.generation, "disconnect", name, Err(refusal));
         } else if !alone {
             f.disconnect(host, name, &peer);
         }

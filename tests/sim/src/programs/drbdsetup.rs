@@ -191,11 +191,15 @@ fn outdate_minor(f: &mut Fleet, host: &str, operands: &[&str]) -> Printed {
         let why = format!("Cannot determine minor device number of device '{minor}'\n");
         return Printed::fail(20, why);
     };
-    if may_be_outdated(f, host, &name) {
-        outdate(f, host, &name)
+    let is_v9 = f.host(host).drbd == DrbdVersion::V9;
+    let why = if is_v9 && f.replica(host, &name).is_some_and(|it| it.is_diskless()) {
+        "(-11) Device is diskless, the requested operation requires a disk"
+    } else if !may_be_outdated(f, host, &name) {
+        "(-6) Refusing to be Outdated while Connected"
     } else {
-        Printed::fail(11, format!("{minor}: State change failed\n"))
-    }
+        return outdate(f, host, &name);
+    };
+    Printed::fail(11, format!("{minor}: State change failed: {why}\n"))
 }
 
 /// `get-gi RESOURCE NODE VOLUME` on DRBD 9, `get-gi MINOR` on 8.4.

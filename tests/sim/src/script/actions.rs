@@ -98,6 +98,12 @@ pub(super) fn action(text: &str) -> Result<Action, String> {
         ["new", "host", "key", host] => Action::NewHostKey(s(host)),
         ["replace", host] => Action::Replace(s(host)),
         ["fail", "disk", host, resource] => Action::FailDisk(s(host), s(resource)),
+        ["stuck-resync", resource, source, target] => {
+            Action::StuckTarget(s(resource), s(source), s(target))
+        }
+        ["stuck-resync-source", resource, source, target] => {
+            Action::StuckSource(s(resource), s(source), s(target))
+        }
         ["replace", "disk", host, resource] => Action::ReplaceDisk(s(host), s(resource)),
         ["delay", "disk", host, resource] => Action::LateDisk(s(host), s(resource), true),
         ["activate", "disk", host, resource] => Action::LateDisk(s(host), s(resource), false),
