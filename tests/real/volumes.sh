@@ -95,3 +95,37 @@ verify_finds_nothing() { # host resource
 	on "$1" "! dmesg | grep -i 'out of sync' && drbdsetup events2 --now --statistics $2"
 	gives 0 out-of-sync:0
 }
+
+# Adds the disk web with 4 MiB, as volume_has_all expects it. What the kernels have said so far is forgotten.
+adds_a_small_disk() { # host…
+	local host names=() addresses=()
+	for host; do
+		names+=("dom0-$host")
+		addresses+=("dom0-$host=192.0.2.$(number_of "$host")")
+	done
+	on a "truncate -s 3M /root/web.img && echo the end of the image >>/root/web.img &&
+		xen-migrate disk add web --size 4M --image /root/web.img --on $(IFS=,; echo "${names[*]}") --address $(IFS=,; echo "${addresses[*]}") --yes"
+	gives 0 drbd:web
+	everywhere 'dmesg -C'
+}
+
+starts_on_its_volume() { # host
+	small_config web drbd:web,xvda,w | dom0 "$1" 'cat >/etc/xen/drbd-auto/web.cfg'
+	on "$1" 'xen-migrate start web && xen-migrate init --write'
+	gives 0
+	born=yes domus=web
+	writes_on "$1"
+}
+
+# After adds_a_small_disk: no resync has begun, and each volume has only zeros from 4 MiB to the end of the device.
+has_grown_by_zeros() { # host…
+	local host
+	for host; do
+		on "$host" "! dmesg | grep 'Began resync'"
+		gives 0
+		# shellcheck disable=SC2016
+		on "$host" 'device=$(drbdadm sh-dev web) && added=$(($(cat /sys/class/block/${device##*/}/size) * 512 - 4194304)) &&
+			dd if=/dev/vg0/web iflag=direct bs=4M skip=1 status=none | cmp -n $added - /dev/zero'
+		gives 0
+	done
+}
