@@ -16,9 +16,13 @@ gives 0 'now has'
 has_grown_by_zeros a b
 
 say "--- each attaches its disk alone"
-in_the_pair everywhere 'drbdadm down web'
+# One after the other: DRBD may refuse two changes at once.
+for host in b a; do
+	on $host 'drbdadm down web'
+	gives 0
+done
 for host in a b; do
-	on $host 'lvs --noheadings -o seg_pe_ranges vg0/web && drbdadm up web && drbdsetup status web --statistics && drbdadm down web'
+	on $host 'lvs --noheadings -o seg_pe_ranges vg0/web && drbdadm up web && drbdsetup events2 --now --statistics web && drbdadm down web'
 	gives 0 out-of-sync:0
 	grep -qE '/dev/vd[bc]:0-14[0-9]\b' <<<"$out" || fail "the metadata is not in the dirty space, so nothing was shown"
 done
