@@ -11,6 +11,7 @@ use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{ConfiguredVolume, Disk, DrbdVersion};
 use crate::core::storage::lvm::VolumeName;
+use crate::core::storage::superblock::AddedSpace;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::words::size::Size;
@@ -36,7 +37,6 @@ use crate::peer::ssh;
 use crate::standby::own_list;
 use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::path::Path;
 
 pub(super) fn inspect(
@@ -60,7 +60,8 @@ pub(super) fn inspect(
     let below_drbd = Vec::from_iter(volumes.map(|volume| volume.disk.as_str()));
     let with_sectors = |disk: &&str| Some((disk.to_string(), sector_size(system, disk)?));
     let names = drbd.conf.resources.iter().map(|it| it.resource.clone());
-    let with_space = |job: &DiskJob| Some((job.id, added_space(system, job, &us, &in_kernel)?));
+    let with_space =
+        |job: &DiskJob| Some((job.id, added_space(system, job, &us, &in_kernel)?.data));
     let added_spaces = jobs.iter().filter_map(with_space).collect();
     let mut host = HostDisks {
         groups: lvm::groups(system, &below_drbd)?,
@@ -146,13 +147,13 @@ pub(super) fn added_space(
     job: &DiskJob,
     us: &HostName,
     in_kernel: &UsedByDrbd,
-) -> Option<Range<u64>> {
+) -> Option<AddedSpace> {
     let limit = in_kernel.size_limit(&job.resource)?;
     let volume = job.site(us)?.volumes.first()?;
     let device = device_size(system, &volume.minor.to_string()).filter(|it| *it == limit)?;
     let size = Size(sectors_of(system, &volume.disk)? * 512);
     let superblock = image::read_superblock(system, &volume.disk, size).ok()??;
-    superblock.space_before_metadata(device, size)
+    superblock.added_space(device, size)
 }
 
 pub(super) fn read_drbd(

@@ -12,6 +12,7 @@ use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
+use crate::core::storage::superblock::AddedSpace;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::core::words::size::Size;
@@ -27,6 +28,9 @@ use std::time::Duration;
 
 /// Below the limit of root's login.
 const TIME_LIMIT: Duration = Duration::from_secs(240);
+
+/// What a bit of DRBD's bitmap stands for.
+const BLOCK: u64 = 4096;
 
 /// Where the earlier text of each changed file is kept.
 pub(super) const COPIES_FOLDER: &str = "/var/lib/xen-migrate/replaced";
@@ -50,7 +54,7 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             match job.work {
                 DiskWork::Grow(_) => here.zero_added_space(volume, *offset, *length)?,
                 _ => here.fill(
-                    &volume.temporary(job.id),
+                    &volume.temporary(job.id).path(),
                     image.as_deref(),
                     *offset,
                     *length,
@@ -158,7 +162,7 @@ impl JobOnHost<'_> {
 
     fn fill(
         &self,
-        volume: &VolumeName,
+        device: &str,
         image: Option<&str>,
         offset: u64,
         length: u64,
@@ -169,7 +173,7 @@ impl JobOnHost<'_> {
         };
         let words = [
             &format!("if={source}"),
-            &format!("of={}", volume.path()),
+            &format!("of={device}"),
             &format!("skip={skip}"),
             &format!("seek={offset}"),
             &format!("count={length}"),
@@ -188,17 +192,23 @@ impl JobOnHost<'_> {
         offset: u64,
         length: u64,
     ) -> Result<(), Message> {
-        let is_unused = || {
+        let unused_space = || {
             let in_kernel = read_kernel(self.system).unwrap_or_default();
             let space = added_space(self.system, self.job, &self.us, &in_kernel);
-            space.is_some_and(|it| it.start <= offset && offset + length <= it.end)
+            space.filter(|it| it.data.start <= offset && offset + length <= it.data.end)
         };
-        if !is_unused() {
+        let Some(AddedSpace { data, bitmap }) = unused_space() else {
             return Err(has_changed(&self.replica()?));
+        };
+        let zero = |offset, length| self.fill(&volume.path(), None, offset, length);
+        let mut written = Ok(());
+        // It goes with the last part, so a released version can order it without knowing.
+        if offset + length == data.end && !bitmap.is_empty() {
+            written = zero(bitmap.start, bitmap.end - bitmap.start);
         }
-        let written = self.fill(volume, None, offset, length);
+        written = written.and_then(|()| zero(offset, length));
         // The device has grown meanwhile, so the zeros may have crossed its resync.
-        if !is_unused() {
+        if unused_space().is_none() {
             verify::watch(self.system, self.job, true)?;
             return Err(msg!(
                 "{}\nIf the guest uses the added space already, check its data there.",
@@ -349,17 +359,41 @@ impl JobOnHost<'_> {
     }
 
     /// DRBD 9 drops a resize that changes no size (`change_cluster_wide_device_size`). So it gets
-    /// one block more, which it copies at once.
+    /// one block more. To shrink it again would shut out a peer that is lost in between.
     fn hold_size(&self, minor: &str) -> Result<(), Message> {
         let Some(size) = device_size(self.system, minor) else {
             return Err(has_changed(&self.replica()?));
         };
-        let grows = drbd::major_version(self.system)? == Some(DrbdVersion::V9);
-        let sectors = size.0 / 512 + if grows { 8 } else { 0 };
-        self.resize(minor, &[&format!("--size={sectors}s")], grows)?;
+        let replica = self.replica()?;
+        if drbd::major_version(self.system)? != Some(DrbdVersion::V9) {
+            self.resize(minor, &[&size_option(size.0)], false)?;
+        } else if replica.role == Role::Primary {
+            self.add_zeroed_block(minor, size)?;
+        } else if replica.peer_is_primary() {
+            // We cannot write beside a Primary without a disk, so DRBD has to copy the block.
+            self.resize(minor, &[&size_option(size.0 + BLOCK)], true)?;
+        } else {
+            let promotion = ["primary", self.job.resource.as_str()];
+            self.as_primary(&promotion, || self.add_zeroed_block(minor, size))?;
+        }
         // The peers follow a moment later.
         self.system.sleep_uninterrupted(Duration::from_secs(2));
         Ok(())
+    }
+
+    /// A resync of one block can hang, because its target may end before its source begins. So the
+    /// block is written through DRBD, at once. Later the guest may use it, so only a verify can
+    /// make up for an interruption.
+    fn add_zeroed_block(&self, minor: &str, size: Size) -> Result<(), Message> {
+        let is_owed = verify::is_owed(self.system, self.job);
+        verify::watch(self.system, self.job, true)?;
+        let limit = size_option(size.0 + BLOCK);
+        let resized = self.resize(minor, &[&limit, "--assume-clean"], true);
+        if device_size(self.system, minor) == Some(Size(size.0 + BLOCK)) {
+            self.fill(&format!("/dev/drbd{minor}"), None, size.0, BLOCK)?;
+        }
+        verify::watch(self.system, self.job, is_owed)?;
+        resized
     }
 
     /// `drbdadm resize` would give up after five seconds. DRBD 8.4 resizes only with a Primary.
@@ -452,6 +486,10 @@ pub(super) fn change(
         system.log(&format!("disk {}: {call}", job.resource));
     }
     output_of(&call, system.run(&call)?).map(drop)
+}
+
+fn size_option(bytes: u64) -> String {
+    format!("--size={}s", bytes / 512)
 }
 
 fn has_changed(replica: &Replica) -> Message {

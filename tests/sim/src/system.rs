@@ -466,10 +466,13 @@ impl System for SimSystem<'_> {
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let name = path.to_string_lossy();
-        if let Some(part) = self
+        if let Some(mut part) = self
             .lab
             .with(|f| f.superblock_part(&self.host, &name, offset))
         {
+            self.lab.with(|f| {
+                crate::programs::drbd_size::describe_bitmap(f, &self.host, &name, &mut part)
+            });
             return Ok(part);
         }
         let bytes = match self.lab.with(|f| f.first_blocks(&self.host, &name)) {

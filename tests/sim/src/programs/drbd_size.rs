@@ -5,6 +5,7 @@ use crate::model::Fleet;
 use crate::model::drbd::JUST_CREATED;
 use crate::model::lvm::PendingResize;
 use crate::programs::Printed;
+use std::ops::Range;
 use xen_drbd::core::drbd::{Disk, DrbdVersion, Role};
 
 /// `new-current-uuid --clear-bitmap`: connected disks with new metadata count as equal.
@@ -119,13 +120,13 @@ pub(crate) fn resize_now(
             continue;
         }
         f.replica_mut(member, name).expect("a member").size_limit = limit;
-        f.change_volumes(member, name, |it| it.metadata_end = Some(it.bytes));
-        if assumes_clean {
+        // A single block may be written through DRBD afterwards.
+        if assumes_clean && bytes > before + 4096 {
             check_is_zeroed(f, member, name, before, bytes);
-        } else if bytes > before + 4096 && member != source {
-            // The resync of a single block takes no time here.
+        } else if !assumes_clean && bytes > before && member != source {
             f.begin_sync(name, source, member);
         }
+        f.change_volumes(member, name, |it| it.metadata_end = Some(it.bytes));
     }
     Printed::ok("")
 }
@@ -137,7 +138,79 @@ fn check_is_zeroed(f: &mut Fleet, host: &str, name: &str, from: u64, to: u64) {
             let text = format!("the added space of {disk} on {host} has earlier data");
             f.add_finding(Kind::StaleData, &disk, &text);
         }
+        // DRBD 9 writes new pages of the bitmap only if they have marks, or if the metadata moves.
+        let pages = bitmap_behind(f, host, &disk, from).zip(bitmap_behind(f, host, &disk, to));
+        if let (Some((old, new)), Some(volume)) = (pages, f.logical_volume(host, &disk))
+            && !volume.is_overwritten(old.start, new.start)
+        {
+            let text = format!("the added bitmap of {disk} on {host} has earlier data");
+            f.add_finding(Kind::StaleData, &disk, &text);
+        }
     }
+}
+
+const LOG_BYTES: u64 = 32 * 1024;
+
+/// The slots in the bitmap on a volume. `None` unless a resource of DRBD 9 has it.
+fn bitmap_slots(f: &Fleet, host: &str, disk: &str) -> Option<u64> {
+    let mut own = f.resources.iter().filter(|it| it.is_in_file_of(host));
+    let resource = own.find(|it| it.disks_on(host).iter().any(|it| it == disk))?;
+    let slots = f.other_hosts(host, &resource.name).len() as u64;
+    (f.host(host).drbd == DrbdVersion::V9).then_some(slots)
+}
+
+/// The pages of DRBD 9's bitmap that a device of this size does not use.
+pub(super) fn bitmap_behind(
+    f: &mut Fleet,
+    host: &str,
+    disk: &str,
+    size: u64,
+) -> Option<Range<u64>> {
+    let used = size.div_ceil(4096 * 64) * 8 * bitmap_slots(f, host, disk)?;
+    let start = f.unused_part(host, disk)?.end + used.next_multiple_of(4096);
+    Some(start..f.logical_volume(host, disk)?.bytes - 4096 - LOG_BYTES)
+}
+
+/// Adds to a superblock what DRBD 9 says there about its bitmap.
+pub(crate) fn describe_bitmap(f: &Fleet, host: &str, disk: &str, sector: &mut [u8]) {
+    if let Some(slots) = bitmap_slots(f, host, disk).filter(|_| sector[63] != 0) {
+        let log_offset = (LOG_BYTES as u32 / 512).wrapping_neg();
+        for (at, number) in [
+            (60, 0x8374_026d),
+            (68, log_offset),
+            (80, 4096),
+            (88, slots as u32),
+        ] {
+            sector[at..at + 4].copy_from_slice(&number.to_be_bytes());
+        }
+    }
+}
+
+/// `dd` to a device of DRBD. All but its last block is the guest's.
+pub(super) fn write_device(
+    f: &mut Fleet,
+    host: &str,
+    minor: &str,
+    start: u64,
+) -> Result<String, String> {
+    let mut own = f.resources.iter().filter(|it| it.is_in_file_of(host));
+    let resource = own.find(|it| it.volumes_on(host)[0].minor.to_string() == minor);
+    let (name, bytes) = resource
+        .map(|it| (it.name.clone(), it.bytes))
+        .ok_or("No such file")?;
+    if f.replica(host, &name)
+        .is_none_or(|it| it.role != Role::Primary)
+    {
+        return Err("Read-only file system".to_string());
+    }
+    if start + 4096 != bytes {
+        f.add_finding(
+            Kind::Overwritten,
+            &name,
+            &format!("{host} overwrites data of {name}"),
+        );
+    }
+    Ok(String::new())
 }
 
 /// `drbdsetup check-resize` notes the present size, wherever the metadata is.

@@ -4,7 +4,7 @@ use crate::invariants::Kind;
 use crate::model::Fleet;
 use crate::model::lvm::{EXTENT_BYTES, LogicalVolume, VolumeKind, disk_of_group};
 use crate::model::stacked::Form;
-use crate::programs::{Ctx, Printed};
+use crate::programs::{Ctx, Printed, drbd_size};
 
 const TEST_MODE: &str =
     "  TEST MODE: Metadata will NOT be updated and volumes will not be (de)activated.\n";
@@ -284,10 +284,17 @@ impl Lvm<'_> {
                 .unwrap_or(0)
         };
         let (start, end) = (number("seek="), number("seek=") + number("count="));
-        let unused = self.fleet.unused_part(self.host, word);
-        let volume = match unused {
-            Some(unused) if unused.start <= start && end <= unused.end => self.volume(word)?,
-            _ => self.overwrite(word)?,
+        if let Some(minor) = word.strip_prefix("/dev/drbd") {
+            return drbd_size::write_device(self.fleet, self.host, minor, start);
+        }
+        let data = self.fleet.unused_part(self.host, word);
+        let size = data.as_ref().map_or(0, |it| it.start);
+        let bitmap = drbd_size::bitmap_behind(self.fleet, self.host, word, size);
+        let mut unused = data.into_iter().chain(bitmap);
+        let volume = if unused.any(|it| it.start <= start && end <= it.end) {
+            self.volume(word)?
+        } else {
+            self.overwrite(word)?
         };
         if end > volume.bytes {
             return Err("No space left on device".to_string());
