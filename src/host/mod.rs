@@ -14,6 +14,7 @@ pub(crate) mod cut_links;
 pub(crate) mod disk_doubts;
 pub(crate) mod forks;
 pub(crate) mod local_disks;
+pub(crate) mod lone_writes;
 pub(crate) mod observe;
 pub(crate) mod old_copies;
 pub(crate) mod outdated_data;

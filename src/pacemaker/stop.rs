@@ -11,6 +11,7 @@ use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
+use crate::host::lone_writes;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::domu_lock;
@@ -40,7 +41,7 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     let _receive_lock = end_holder_and_lock(context, &domu_lock::receive_lock_name(domu))?;
     let _domu_lock = end_holder_and_lock(context, &domu_lock::lock_name(domu))?;
     // This comes before the shutdown, because the domain may have disks that its config lacks.
-    let resources = drbd_resources_of(context, domu);
+    let resources = prepare_resources(context, domu);
     shut_down(context, parameters, until)?;
     destroy(context, domu, until)?;
     for name in resources {
@@ -139,8 +140,9 @@ fn end_holder_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dy
     }
 }
 
-/// The domU's DRBD resources, as far as the host's state or the boot state shows them.
-fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
+/// Prepares the domU's DRBD resources for their demotion, and returns them, as far as the host's
+/// state or the boot state shows them.
+fn prepare_resources(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
     let from_boot_state = autostart_files::try_boot_state(system)
         .map(|boot_state| boot_state.resources_to_restore_for(domu))
@@ -150,7 +152,10 @@ fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName>
         host_state.snapshot(system, domu, &from_boot_state, SnapshotPurpose::Sending)
     });
     match snapshot {
-        Ok(snapshot) => snapshot.resources().cloned().collect(),
+        Ok(snapshot) => {
+            lone_writes::before_end_of_guest(system, &snapshot);
+            snapshot.resources().cloned().collect()
+        }
         Err(why) => {
             system.log(&msg!("{}: {}", domu, why).english());
             from_boot_state

@@ -27,6 +27,7 @@ use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::forks;
+use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::outdated_data;
@@ -117,6 +118,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     peers::roles::note(system, &host_state);
     forks::note_of_running_domus(system, &host_state);
     if *cause == SyncCause::Timer {
+        lone_writes::protect_all(system, &host_state.drbd);
         cut_links::note_connections(system, &host_state.drbd);
         outdated_data::note_of_absent_hosts(system, &host_state.drbd);
     }
@@ -147,6 +149,7 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
     let drbd = before.drbd.clone().with_current_replicas(system);
     for there in &answers {
         cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
+        lone_writes::protect_from(system, &drbd, there);
     }
     let _lock = domu_lists::lock_own(system)?;
     // A command has seen more meanwhile. Its list goes there with the next run.

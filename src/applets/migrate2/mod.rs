@@ -39,6 +39,7 @@ use crate::fleet;
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::cut_links;
+use crate::host::lone_writes;
 use crate::host::observe::{details, hostname, inspect};
 use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
@@ -244,6 +245,10 @@ fn answer(
         (RequestKind::OutdateByGeneration(request), Some(peer)) => {
             cut_links::answer(system, &hostname::host(system)?, peer, &request)?;
             Answer::Data(DataState::Outdated)
+        }
+        (RequestKind::ProtectLoneWrites(names), Some(peer)) => {
+            lone_writes::answer(system, peer, &names)?;
+            Answer::Ended(0)
         }
         (RequestKind::Moved(news), Some(peer)) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)

@@ -3,8 +3,8 @@
 //!
 //! The boot state is the file with all decisions since the boot. [`run`] takes these steps:
 //!
-//! 1. Inspect this host, attach its [`late_disks`], and read the configs. If the host or the
-//!    configs cannot be read, the domUs wait ([`unreadable`]).
+//! 1. Inspect this host, protect its [`lone_writes`], attach its [`late_disks`], and read the
+//!    configs. If the host or the configs cannot be read, the domUs wait ([`unreadable`]).
 //! 2. Keep the declarations of dead hosts valid after a resync ([`Round::renew_absence_proofs`]).
 //! 3. Decide about each domU. For one that may start, claim its disks and create it ([`configs`]).
 //! 4. Correct the takeovers of the domUs that now run on another host than before.
@@ -23,6 +23,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::fleet::survivors;
 use crate::host::context::Context;
+use crate::host::lone_writes;
 use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
 use crate::host::placement;
 use crate::host::store::autostart_files;
@@ -101,6 +102,7 @@ pub(crate) fn run(
             return Ok(round);
         }
     };
+    lone_writes::protect_all(system, &host_state.drbd);
     late_disks::attach(system, &host_state.drbd, &mut round.boot_state);
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,

@@ -113,6 +113,9 @@ pub enum RequestKind {
     Outdate { resource: ResourceName },
     /// Likewise, but only if the data here has nothing newer. Releases before 0.8.0 refuse this verb.
     OutdateByGeneration(OutdateRequest),
+    /// The peer is about to demote these resources. Disconnect those that would then lose writes
+    /// which only this host has. Releases before 0.9.0 refuse this verb.
+    ProtectLoneWrites(Vec<ResourceName>),
     /// `disk move` has replaced the replica of this host. Releases before 0.7.0 refuse this verb.
     Moved(MoveNews),
     /// Do these steps of a migration that the peer controls.

@@ -128,6 +128,7 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("outdate-if", [kind, words @ ..]) if !words.is_empty() => {
             OutdateRequest::from_words(kind, words).map(RequestKind::OutdateByGeneration)
         }
+        ("protect", [_, ..]) => parse_each(words).map(RequestKind::ProtectLoneWrites),
         ("moved", [resource, number, hosts @ ..]) if !hosts.is_empty() => {
             Some(RequestKind::Moved(MoveNews {
                 resource: resource.parse().ok()?,

@@ -52,6 +52,7 @@ impl fmt::Display for Request {
             RequestKind::OutdateByGeneration(request) => {
                 format!("outdate-if{}", with_spaces(&request.to_words()))
             }
+            RequestKind::ProtectLoneWrites(names) => format!("protect{}", with_spaces(names)),
             RequestKind::Moved(news) => format!(
                 "moved {} {}{}",
                 news.resource,

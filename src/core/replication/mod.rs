@@ -1,12 +1,14 @@
 //! What follows from the replicas that several hosts show of one resource.
 //!
 //! * [`connect`]: whether two replicas may connect.
+//! * [`lone_writes`]: which replica has to disconnect, or DRBD overwrites its writes.
 //! * [`mismatch`] and [`verify`]: whether connected disks agree.
 //! * [`missing_in_kernel`]: what the kernel lacks of drbd.conf.
 //! * [`thirds`]: what changes while a third replica is away.
 //! * [`shared`] and [`write_reach`]: a resource with two Primaries, and whether they have diverged.
 
 pub(crate) mod connect;
+pub(crate) mod lone_writes;
 pub(crate) mod mismatch;
 mod missing_in_kernel;
 pub(crate) mod shared;

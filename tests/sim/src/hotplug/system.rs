@@ -139,8 +139,10 @@ impl<'a> ScriptSystem<'a> {
     }
 
     fn program(&self, argv: &[String]) -> Option<Printed> {
+        // No guest waits for a demotion.
+        let precedes_demotion = argv.last().is_some_and(|it| it.contains(" protect "));
         match argv[0].as_str() {
-            "ssh" if !self.may_look_for_a_dead_host() => {
+            "ssh" if !self.may_look_for_a_dead_host() && !precedes_demotion => {
                 panic!("block-drbd must not ask another host")
             }
             "xenstore-read" => Some(xenstore::read(&self.keys(), &argv[1..])),
