@@ -301,6 +301,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         may_go_down: false,
         taken_over: Default::default(),
         stalled_resyncs: Default::default(),
+        still_resyncs: Default::default(),
         last_replicated: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),

@@ -16,6 +16,7 @@ use crate::core::words::check::Check;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;
@@ -30,7 +31,7 @@ const LONGEST_MIGRATION: Duration = Duration::from_secs(3600);
 /// The result of recovering the interrupted migrations before a run.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// There were interrupted migrations.
+    /// There were interrupted migrations, or stuck resyncs.
     pub found_interrupted: bool,
     /// At least one recovery was begun, so "no changes made" would be false.
     pub was_tried: bool,
@@ -54,7 +55,8 @@ enum RecoveryEnd {
 }
 
 impl BatchRun<'_> {
-    /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
+    /// Recovers the interrupted migrations of the selected domUs, and ends their stuck resyncs, as
+    /// `xen-migrate recover` does.
     ///
     /// `context` may have another console than `self.context`: an evacuation calls this again and
     /// again, with one that prints each message only once.
@@ -90,6 +92,13 @@ impl BatchRun<'_> {
                 .blocked_domus
                 .push(domu_blocked_by(domu, &self.here.host, objection));
             recovery.unrecovered_domus.push(domu.clone());
+        }
+        for domu in self.domus_to_migrate() {
+            if !self.request.is_dry_run()
+                && stuck::end_of_domu(context, &self.here, &domu).has_reconnected
+            {
+                (recovery.found_interrupted, recovery.was_tried) = (true, true);
+            }
         }
         recovery
     }

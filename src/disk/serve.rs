@@ -11,8 +11,10 @@ use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
 use crate::core::words::size::Size;
 use crate::core::words::stored_note::StoredMessage;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
+use crate::host::observe::inspect::drbd_state;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::{disk_jobs, growing_disks, record};
@@ -59,6 +61,8 @@ pub(super) enum DiskOrder {
     TakeOut(Box<DiskJob>, Vec<DiskStep>),
     /// A new standby needs the configs of its domUs.
     SendLists,
+    /// Reconnect the resource if its resync is stuck. 0.8.0 lacks this.
+    EndStuckResync(Box<DiskJob>),
     Finish {
         job: Box<DiskJob>,
         has_old_host_left: bool,
@@ -178,6 +182,16 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             }
         }
         DiskOrder::SendLists => standby::send::sync_after_command(context),
+        DiskOrder::EndStuckResync(job) => {
+            let us = hostname::host(system)?;
+            let drbd = drbd_state(system, &us);
+            // The other hosts are asked by the name of a domU, which a new disk may lack.
+            let domu = match job.domus.first() {
+                Some(domu) => domu.clone(),
+                None => job.resource.as_str().parse()?,
+            };
+            stuck::end(context, &us, &domu, drbd.kernel_replica(&job.resource));
+        }
         DiskOrder::Finish {
             job,
             has_old_host_left,

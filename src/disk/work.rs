@@ -9,6 +9,7 @@ use crate::core::disk::checks::{check_can_go_on, check_nothing_differs};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
 use crate::core::disk::{cancel, next_step};
+use crate::core::fleet::may_have_standstill;
 use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -23,6 +24,7 @@ use std::time::Duration;
 /// How long DRBD may take to connect, or a migration to end.
 const OBSTACLE_LIMIT: Duration = Duration::from_secs(90);
 const STALLED_RESYNC_LIMIT: Duration = Duration::from_secs(600);
+const STUCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 
@@ -245,6 +247,7 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
     let mut progress = DiskProgress::new(context, &job.resource, msg!("resync"));
     let began = system.clock();
     let (mut last_state, mut last_progress) = (None, began);
+    let mut last_stuck_check = began;
     loop {
         fail_if_interrupted(context)?;
         check_hosts_answer(job, &hosts.survey)?;
@@ -280,22 +283,41 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
                 if last_state.is_none() && !matches!(job.work, DiskWork::Add(_)) {
                     raise_resync_rate(hosts, job);
                 }
+                // A guest that writes raises the amount, even while nothing is copied.
+                if last_state.is_some_and(|(left_before, _)| kib_left < left_before) {
+                    last_stuck_check = system.clock();
+                }
                 if last_state.replace((kib_left, percent)) != Some((kib_left, percent)) {
                     last_progress = system.clock();
                 }
-                (
-                    Note::from(msg!("The resync of {} makes no progress.", job.resource)),
-                    STALLED_RESYNC_LIMIT,
-                )
+                let what = msg!("The resync of {} makes no progress.", job.resource);
+                let see = OwnCommand::StatusOfFleet.as_see();
+                (Note::new(what, [see]), STALLED_RESYNC_LIMIT)
             }
             Err(obstacle) => (obstacle, OBSTACLE_LIMIT),
         };
         if system.clock() > last_progress + limit {
             return Err(Failure::of_note(Exit::Failed, obstacle));
         }
+        if system.clock() >= last_stuck_check + STUCK_CHECK_INTERVAL {
+            end_stuck_resync(hosts, job);
+            last_stuck_check = system.clock();
+        }
         context.sleep(pause_since(context, began));
         let is_move_held_up = limit == OBSTACLE_LIMIT && job.leaving_site().is_some();
         hosts.refresh(&job.hosts(), is_move_held_up)?;
+    }
+}
+
+/// Has the hosts end a resync that is stuck. If that fails, as with an older release, the wait ends
+/// by its limit.
+fn end_stuck_resync(hosts: &DiskHosts<'_>, job: &DiskJob) {
+    for host in &hosts.survey.hosts {
+        let replica = host.replica(&job.resource);
+        if replica.is_some_and(may_have_standstill) {
+            let order = DiskOrder::EndStuckResync(Box::new(job.clone()));
+            let _ = hosts.order(&host.host, &order);
+        }
     }
 }
 

@@ -247,11 +247,10 @@ pub(crate) fn begin_generation(
     for volume in &config.volumes {
         let input = format!("if=/dev/drbd{}", volume.minor);
         let words = [&input, "of=/dev/null", "bs=4096", "count=1", "iflag=direct"];
+        // It gets none of our locks. If DRBD holds the read back, it would keep them for ever.
         run_query(
             system,
-            &Call::new("dd", words)
-                .with_time_limit(QUERY_TIMEOUT)
-                .marked_as_change(),
+            &Call::new("dd", words).with_time_limit(QUERY_TIMEOUT),
         )?;
     }
     Ok(())

@@ -15,6 +15,7 @@ use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::outdated_data;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::record::{IfFull, Record, Rules};
+use crate::host::store::resyncs;
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
@@ -170,8 +171,10 @@ fn ask(
     answer.map_err(|why| msg!("cannot outdate the other replicas: {}", why.message()))
 }
 
-/// For the timer: notes which resources are replicated now, and ends the bids for connected ones.
+/// For the timer: notes which resources are replicated now and how far the resyncs have come, and
+/// ends the bids for connected ones.
 pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
+    resyncs::note_progress(system, &here.replicas);
     let now = Moment::from(system.now());
     let mut all = LAST_REPLICATED.known_entries(system);
     all.retain(|name, _| !here.read_errors.is_empty() || here.configured_resource(name).is_some());

@@ -17,6 +17,7 @@ use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::Peers;
@@ -111,7 +112,8 @@ pub(super) fn survey_connected_hosts(
         return Ok(None);
     }
     let asking_peer = None;
-    let here = fleet::full_inventory(context, &InventoryScope::default(), asking_peer)?;
+    let here = fleet::full_inventory(context, &InventoryScope::default(), asking_peer)
+        .map_err(|error| failed(error.message_after_changes()))?;
     // A request that names no domU is about all. Without a migration key, no host is asked.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let no_further_hosts = |_: &Inventory| Vec::new();
@@ -137,8 +139,16 @@ fn try_repair(
     loop {
         // The session holds the domU's lock. It is dropped while a resync runs, because the domU
         // may have to be started meanwhile.
-        let mut session =
-            Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))?;
+        let mut session = Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))
+            .map_err(|_| {
+                let what = msg!(
+                    "{} cannot be locked, so its replicas were not compared.",
+                    domu
+                );
+                failed(what).with_advice(recover_afterwards(domu))
+            })?;
+        // This follows a start or a recovery.
+        session.may_have_changed.set(true);
         let here = session.inspect_here()?;
         let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
         let on_all_hosts = Domu::from_snapshots(&here, &others);
@@ -253,8 +263,14 @@ fn wait_for_resync(
     let system = context.system;
     while system.clock() < deadline && context.sleep(Duration::from_secs(2)) == SleepEnd::Elapsed {
         let drbd = inspect::drbd_state(system, &here.host);
-        if !drbd.kernel_replica(resource).is_some_and(shows_a_resync) {
+        let Some(replica) = drbd
+            .kernel_replica(resource)
+            .filter(|it| shows_a_resync(it))
+        else {
             return Ok(());
+        };
+        if stuck::end(context, &here.host, &here.domu, [replica]).is_any_left {
+            break;
         }
     }
     let text = msg!("The resync of {} is still running.", resource);

@@ -11,6 +11,7 @@ use crate::core::storage::all_resources_of;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::DomuName;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
@@ -102,6 +103,8 @@ fn wait_until_ready(
             use Replication::{SyncSource, SyncTarget};
             matches!(volume.replication, SyncSource | SyncTarget)
         });
+        let is_resyncing =
+            is_resyncing && !stuck::end_of_domu(context, &host_state, &parameters.domu).is_any_left;
         let pause = Duration::from_secs(5);
         let is_late = context.system.clock() + pause > until;
         let lock = domu_lock::lock_name(&parameters.domu);

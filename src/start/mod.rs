@@ -1,5 +1,6 @@
 //! Starts a domU, whoever asks for it. [`crate::core::start`] decides.
 
+pub(crate) mod better_replica;
 pub(crate) mod claim;
 pub(crate) mod create;
 pub(crate) mod dead_hosts;

@@ -32,15 +32,9 @@ use crate::host::act::connections;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
-use crate::msg;
 use crate::start::promotion::{PromotionMethod, begin_generation_if_primary};
 use crate::system::System;
 use std::slice;
-use std::time::Duration;
-
-/// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
-/// attempt may fail.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether one disk of the resource is absent, and another is connected and as new as the one here.
 pub(super) fn has_other_survivors(drbd: &DrbdState, name: &ResourceName) -> bool {
@@ -198,34 +192,24 @@ impl<'a> OtherSurvivors<'a> {
 
     /// Disconnects from the peer and connects again, which brings about a handshake.
     fn reconnect(&self, peer: &Peer) -> Result<(), Message> {
-        connections::reconnect(self.system, &self.file.resource, &peer.name)?;
+        connections::reconnect(self.system, &self.file.resource, &peer.name, None)?;
         self.wait_for(peer, Peer::is_in_sync)
     }
 
     /// Waits until the peer is ready, or the time is over. The latter is no error: the claim checks
     /// DRBD itself after the promotion.
     fn wait_for(&self, peer: &Peer, is_ready: fn(&Peer) -> bool) -> Result<(), Message> {
-        let until = self.system.clock() + HANDSHAKE_TIMEOUT;
-        while self.system.clock() < until {
-            let peers = self.read_replica()?.peers;
-            if peers
-                .iter()
-                .any(|now| now.name == peer.name && is_ready(now))
-            {
-                break;
-            }
-            self.system.sleep_uninterrupted(Duration::from_millis(500));
-        }
+        let has_ready_peer = |replica: &Replica| {
+            let mut peers = replica.peers.iter();
+            peers.any(|now| now.name == peer.name && is_ready(now))
+        };
+        connections::wait_until(self.system, self.drbd, &self.file.resource, has_ready_peer)?;
         Ok(())
     }
 
     /// The resource as the kernel shows it now.
     fn read_replica(&self) -> Result<Replica, Message> {
-        let name = &self.file.resource;
-        let mut replicas = self.drbd.query_replicas(self.system)?.into_iter();
-        replicas
-            .find(|replica| replica.resource == *name)
-            .ok_or_else(|| msg!("{} is gone", name))
+        connections::wait_until(self.system, self.drbd, &self.file.resource, |_| true)
     }
 }
 

@@ -228,10 +228,11 @@ pub(crate) fn begin_generation_if_primary(
     else {
         return false;
     };
-    // Without a quorum the read would wait or fail.
+    // A read that waits in the kernel cannot be ended.
     if drbd.major_version != Some(DrbdVersion::V9)
         || replica.role != Role::Primary
         || configured.lacks_quorum(replica)
+        || replica.holds_back_io()
     {
         return false;
     }

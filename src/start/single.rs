@@ -29,6 +29,7 @@ use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
+use crate::start::better_replica;
 use crate::start::claim::Claim;
 use crate::start::inquiry::StartInquiry;
 use crate::start::memory;
@@ -76,6 +77,7 @@ pub(crate) fn start_with_answered_hosts(
     {
         return Err(not_started(domu, Exit::Usage, why));
     }
+    let host_state = better_replica::await_data(context, host_state, planned)?;
     if !host_state.has_domain(domu)
         && memory::must_wait(system, host_state.toolstack, &host_state.domains, planned)
     {

@@ -14,6 +14,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::exit::Exit;
 use crate::core::words::message::ToMessage;
 use crate::core::words::names::DomuName;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;
@@ -136,13 +137,18 @@ impl<'a> ConfigChecker<'a> {
         }
         let boot_state = &mut self.round.boot_state;
         let wanted = WantedStart::with_saved_trust_quorum(planned, self.cause, boot_state);
-        decide_and_claim(
+        let claim = decide_and_claim(
             system,
             self.host_state,
             wanted,
             boot_state,
             &mut self.inquiry,
-        )
+        );
+        // The next round finds what has come of it.
+        if matches!(claim, Err(StartOutcome::Decided(Decision::Wait(_)))) {
+            stuck::end_of_domu(self.context, self.host_state, &planned.domu);
+        }
+        claim
     }
 
     /// Keeps the claim that has just been made, until its domU is created.

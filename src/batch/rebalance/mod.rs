@@ -20,12 +20,13 @@ mod visitors;
 
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{Fleet, is_resyncing};
+use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::combined_exit;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, KnownNames};
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::lifecycle::marks;
@@ -81,7 +82,7 @@ fn rebalance_fleet(context: Context<'_>, mut fleet: Fleet, args: &RebalanceArgs)
             Some(afterwards) => fleet = afterwards,
             None => return Ok(Exit::Failed),
         }
-    } else if !args.dry_run && has_resync(&fleet, args) {
+    } else if !args.dry_run && fleet.domus().iter().any(|domu| has_resync(domu, args)) {
         fleet = wait_for_resyncs(context, args)?;
     }
     let is_confirmed = args.yes || recovers_first;
@@ -150,14 +151,16 @@ fn exit_for(context: Context<'_>, domu: &DomuName, result: CommandResult) -> Exi
     })
 }
 
-/// Step 2: waits until [`has_resync`] is false, or that takes too long. Returns the fleet as it is
+/// Step 2: waits until no domU [`has_resync`], or that takes too long. Returns the fleet as it is
 /// then.
 fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
     let until = context.system.clock() + LONGEST_RESYNC;
     let mut has_announced_wait = false;
     loop {
         let fleet = fleet::ask_all(context, ALL_DOMUS)?;
-        if !has_resync(&fleet, args) || context.system.clock() >= until {
+        let mut resyncing = fleet.domus();
+        resyncing.retain(|domu| has_resync(domu, args));
+        if resyncing.is_empty() || context.system.clock() >= until {
             return Ok(fleet);
         }
         if !has_announced_wait {
@@ -165,20 +168,23 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
             let minutes = LONGEST_RESYNC.as_secs() / 60;
             context.warn(msg!("Waiting up to {} min for the resync ...", minutes));
         }
-        if context.sleep(Duration::from_secs(5)) == SleepEnd::Interrupted {
+        let mut is_in_vain = false;
+        for domu in &resyncing {
+            let replicas = domu.here().disks.iter().map(|disk| disk.replica);
+            is_in_vain |= stuck::end(context, &fleet.here.host, &domu.name, replicas).is_any_left;
+        }
+        if is_in_vain || context.sleep(Duration::from_secs(5)) == SleepEnd::Interrupted {
             return Ok(fleet);
         }
     }
 }
 
-/// Whether a domU that is away from its home, and not in `--except`, has a disk that is resyncing.
-fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
-    fleet.domus().iter().any(|domu| {
-        let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
-        away_from_home(domu).is_some()
-            && !args.except.contains(&domu.name)
-            && disks.any(|disk| is_resyncing(disk.replica))
-    })
+/// Whether the domU is away from its home, is not in `--except`, and has a disk that is resyncing.
+fn has_resync(domu: &Domu<'_>, args: &RebalanceArgs) -> bool {
+    let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
+    away_from_home(domu).is_some()
+        && !args.except.contains(&domu.name)
+        && disks.any(|disk| is_resyncing(disk.replica))
 }
 
 /// Steps 3 to 5. `recovered` has the domUs for which `recover` has run in step 1, each with the

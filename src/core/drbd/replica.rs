@@ -235,6 +235,31 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())
     }
 
+    /// A connected peer whose disk may have the newest data, while the one here is Outdated.
+    pub(crate) fn better_peer(&self) -> Option<&Peer> {
+        let is_outdated_here = |number| {
+            let mut volumes = self.volumes.iter();
+            volumes.any(|v| v.number == number && v.disk == Disk::Outdated)
+        };
+        let is_better = |v: &PeerVolume| v.disk.may_be_newest() && is_outdated_here(v.number);
+        self.connected_peers()
+            .find(|peer| peer.volumes.iter().any(is_better))
+    }
+
+    /// Whether requests to the device wait or fail. Besides a suspension, DRBD holds them back
+    /// before a resync to this host (`drbd_state.c`, `state_is_stable`).
+    pub(crate) fn holds_back_io(&self) -> bool {
+        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
+        !self.suspended.is_empty()
+            || self.volumes.iter().any(|v| v.quorum == Some(false))
+            || of_peers.any(|v| {
+                matches!(
+                    v.replication,
+                    Replication::BitMapTarget | Replication::SyncUuid
+                )
+            })
+    }
+
     /// Whether a connected disk may disagree with this one although DRBD does not show it. That
     /// happens only with three or more disks, see [`crate::core::replication::mismatch`].
     pub(crate) fn may_have_hidden_mismatch(&self, file: &ResourceConfig) -> bool {

@@ -141,6 +141,18 @@ impl Replication {
         )
     }
 
+    /// Whether a resync waits for the peer before it can copy anything.
+    pub(crate) fn is_beginning(&self) -> bool {
+        matches!(
+            self,
+            Replication::StartingSyncSource
+                | Replication::StartingSyncTarget
+                | Replication::BitMapSource
+                | Replication::BitMapTarget
+                | Replication::SyncUuid
+        )
+    }
+
     /// Whether the local disk is being resynced from the peer, or is about to be.
     pub(super) fn is_resync_target(&self) -> bool {
         matches!(

@@ -196,7 +196,13 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
             && !on.can_start()
             && (has_failed_disk || here.has_state(MigrationState::Visiting))
     };
-    if facts.domu.on(home).is_some_and(cannot_start_it) || facts.domu.is_sounder_than_home(here) {
+    // Its gate would send the operator to the host with the newer data.
+    let is_behind =
+        |on: &DomuOnHost<'_>| on.disks.iter().any(|it| it.replica.better_peer().is_some());
+    let at_home = facts.domu.on(home);
+    if at_home.is_some_and(|on| cannot_start_it(on) || is_behind(on))
+        || facts.domu.is_sounder_than_home(here)
+    {
         return Ok(());
     }
     // A migration is in flight between this host and one that has not answered. Only this host can

@@ -97,7 +97,7 @@ impl<'a> Domu<'a> {
         if has_disks && self.is_dual_primary_enabled() {
             worst = worst.max(DrbdHealth::DualPrimary);
         }
-        if self.disks().any(|disk| disk.resync_stalled_since.is_some()) {
+        if self.resync_problem().is_some() {
             worst = worst.max(DrbdHealth::ResyncStalled);
         }
         worst

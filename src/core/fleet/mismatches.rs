@@ -22,6 +22,15 @@ use crate::msg;
 impl<'a> Domu<'a> {
     /// The disagreements between the replicas of the hosts that have answered.
     pub(crate) fn mismatches(&self) -> Vec<ReplicaMismatch<'a>> {
+        let resources = self.replicas_by_resource();
+        let found = resources
+            .iter()
+            .flat_map(|it| mismatch::find_mismatches(it));
+        found.collect()
+    }
+
+    /// For each resource, its replicas on the hosts that have answered.
+    pub(super) fn replicas_by_resource(&self) -> Vec<Vec<HostReplica<'a>>> {
         let mut found = Vec::new();
         for name in unique(self.disks().map(DiskOnHost::name)) {
             let mut replicas = Vec::new();
@@ -36,7 +45,7 @@ impl<'a> Domu<'a> {
                     });
                 }
             }
-            found.extend(mismatch::find_mismatches(&replicas));
+            found.push(replicas);
         }
         found
     }

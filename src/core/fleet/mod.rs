@@ -24,6 +24,7 @@
 //! | which peers and disks this host misses | [`Fleet::gaps_here`] | `gaps.rs` |
 //! | whether a bridge has lost its uplink | [`Problem::NoUplink`] | `uplinks.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
+//! | whether DRBD has left a resync stuck | [`Standstill`] | `stuck_resync.rs` |
 //! | how to start it if it is down | [`DomuOnHost::how_to_start`] | `how_to_start.rs` |
 //! | which problems have one cause | [`Cause`] | `causes.rs` |
 //! | whether it is down | [`Verdict`] | `verdict.rs` |
@@ -81,6 +82,7 @@ mod service_domains;
 mod severity;
 mod standby;
 mod state_column;
+mod stuck_resync;
 mod trail;
 mod unseen_hosts;
 mod uplinks;
@@ -111,9 +113,12 @@ pub use problem::Problem;
 pub(crate) use problem_traits::{InCheck, Trait};
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
-pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
+pub(crate) use resync::{
+    ResyncProgress, is_resyncing, resync_progress, stalled_resyncs, still_resyncs,
+};
 pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
+pub(crate) use stuck_resync::{Standstill, may_have_standstill, standstills};
 pub(crate) use trail::{Trail, TrailSources, third_primary};
 pub(crate) use verdict::Verdict;
 pub use verdict::WitnessedGuests;

@@ -227,6 +227,11 @@ pub enum Problem {
     IoSuspended(ResourceName, Suspension),
     /// The resync has made no progress since that time.
     ResyncStalled(ResourceName, Moment),
+    ResyncStuck {
+        note: Note,
+        /// The domU's reads and writes wait for it.
+        holds_back_io: bool,
+    },
     /// The peer lags behind because of `on-congestion pull-ahead` (drbd.conf(5)). DRBD copies the
     /// rest when the guest writes less.
     PeerBehind(PeerName),
@@ -564,6 +569,11 @@ impl DomuProblem {
                     since
                 )
             }
+            Problem::ResyncStuck {
+                note,
+                holds_back_io: true,
+            } => msg!("hangs: {}", note.what),
+            Problem::ResyncStuck { note, .. } => note.what.clone(),
             Problem::PeerBehind(peer) => msg!(
                 "replication to {} is behind (Ahead), the link is too slow",
                 peer.display_name

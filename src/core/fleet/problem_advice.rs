@@ -191,7 +191,9 @@ impl DomuProblem {
             }
             // DRBD copies the rest by itself when the guest writes less.
             Problem::PeerBehind(_) => vec![],
-            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
+            Problem::OutOfSync(note)
+            | Problem::GenerationsDiffer(note)
+            | Problem::ResyncStuck { note, .. } => note.advice.clone(),
 
             // Its disks: those that have failed, or cannot be reached.
             Problem::LocalDiskFailed {

@@ -126,6 +126,12 @@ impl Problem {
             | Self::PausedAndCutOff
             | Self::DomainSuspended => Down.with(&[Outage]),
             Self::NoQuorum { .. } | Self::IoSuspended(..) => Down.with(&[Outage, Hang]),
+            Self::ResyncStuck {
+                holds_back_io: true,
+                ..
+            } => Down
+                .with(&[Outage, Recover, Hang, SameEverywhere])
+                .always(Critical),
             Self::NotConnected { peer, effect, fix } => {
                 let is_not_at_home = *effect == LinkEffect::NotAtHome;
                 let others: &[Trait] = if is_not_at_home { &[Outage] } else { &[] };
@@ -166,6 +172,7 @@ impl Problem {
             Self::PeerDiskFailed { resource, peer, .. } => {
                 Other.with(&[]).attaches(resource).cause(FailedDiskOf(peer))
             }
+            Self::ResyncStuck { .. } => Other.with(&[Recover, Hang, SameEverywhere]),
             Self::ResyncStalled(..) => Other.with(&[Hang]),
             Self::ReadError(_) => Other.with(&[]).always(Unknown),
             Self::NoXlMonitor

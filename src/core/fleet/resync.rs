@@ -5,7 +5,9 @@
 //! falls further and further behind, because DRBD only marks what the guest writes meanwhile.
 //! [`stalled_resyncs`] reports those that have not moved for too long.
 
-use crate::core::drbd::{PeerVolume, Replica, Replication};
+use super::stuck_resync::LONGEST_DISPUTE;
+use crate::core::drbd::{Peer, PeerVolume, Replica, Replication};
+use crate::core::inventory::StillResyncs;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
@@ -28,7 +30,7 @@ pub(crate) struct ResyncProgress {
 
 /// The volume and peer of a resync, and how far it has come.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Position {
+pub(crate) struct Position {
     resource: ResourceName,
     peer: String,
     volume: u32,
@@ -40,6 +42,18 @@ struct Position {
 }
 
 impl Position {
+    pub(super) fn of(replica: &Replica, peer: &Peer, volume: &PeerVolume) -> Position {
+        // Before a resync has begun, the amount changes only by what the guest writes.
+        let has_begun = !volume.replication.is_beginning();
+        Position {
+            resource: replica.resource.clone(),
+            peer: peer.name.clone(),
+            volume: volume.number,
+            out_of_sync_kib: volume.out_of_sync_kib.filter(|_| has_begun),
+            sync_progress: volume.sync_progress.filter(|_| has_begun),
+        }
+    }
+
     fn is_same_resync(&self, other: &Position) -> bool {
         (&self.resource, &self.peer, self.volume) == (&other.resource, &other.peer, other.volume)
     }
@@ -91,13 +105,7 @@ pub(crate) fn resync_progress(
                 if !shows_progress || waits_for_its_turn {
                     continue;
                 }
-                let position = Position {
-                    resource: replica.resource.clone(),
-                    peer: peer.name.clone(),
-                    volume: volume.number,
-                    out_of_sync_kib: volume.out_of_sync_kib,
-                    sync_progress: volume.sync_progress,
-                };
+                let position = Position::of(replica, peer, volume);
                 let earlier = before
                     .iter()
                     .find(|it| it.position.is_same_resync(&position));
@@ -118,6 +126,22 @@ pub(crate) fn stalled_resyncs(
         .filter(|resync| now.0.saturating_sub(resync.since.0) >= STALLED_AFTER)
         .map(|resync| (resync.position.resource.clone(), resync.since))
         .collect()
+}
+
+/// For how many seconds the resyncs have not moved that may be stuck, by resource and peer.
+pub(crate) fn still_resyncs(progress: &[ResyncProgress], now: Moment) -> StillResyncs {
+    let mut found = StillResyncs::new();
+    for ResyncProgress {
+        position, since, ..
+    } in progress
+    {
+        let seconds = now.0.saturating_sub(since.0);
+        if seconds >= LONGEST_DISPUTE.as_secs() {
+            let of_resource = found.entry(position.resource.clone()).or_default();
+            of_resource.insert(position.peer.clone(), seconds);
+        }
+    }
+    found
 }
 
 /// Whether any volume is in a resync with any peer, in either direction.

@@ -50,6 +50,7 @@ impl Inventory {
             drbd_addresses: _,
             maintenance: _,
             stalled_resyncs: _,
+            still_resyncs: _,
             may_go_down: _,
             bridges: _,
             listed_domus: _,

@@ -69,6 +69,9 @@ impl InventoryScope {
     }
 }
 
+/// For how many seconds a resync has not moved, by its resource and the name of its peer.
+pub type StillResyncs = BTreeMap<ResourceName, BTreeMap<String, u64>>;
+
 /// A host's short description of itself: its domains, resources and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
@@ -151,6 +154,8 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "stalled")]
     pub stalled_resyncs: BTreeMap<ResourceName, Moment>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub still_resyncs: StillResyncs,
     /// The host was emptied by `migrate ALL`, or shuts down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,

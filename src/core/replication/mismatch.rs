@@ -266,7 +266,7 @@ impl<'a> HostReplica<'a> {
     }
 
     /// This host's connection to the other one, as the kernel shows it.
-    fn peer(self, other: HostReplica<'_>) -> Option<&'a Peer> {
+    pub(crate) fn peer(self, other: HostReplica<'_>) -> Option<&'a Peer> {
         let mut links = self.links().into_iter();
         links.find(|link| link.leads_only_to(other.host))?.peer
     }

@@ -56,6 +56,7 @@ pub(super) fn run(
     let limits = PlanLimits {
         accepts_old_data: start::accepts_old_data(context, job),
         tried: &[],
+        commanded_from: commanding_host(job, fleet),
     };
     let plan = fleet.plan_failover(&fleet.domus_named(&wanted), &job.dead, limits);
     let on_old_data = domus_on_old_data(&selection, &plan);
@@ -97,6 +98,11 @@ pub(super) fn run(
         report::print_summary(context, job, result);
     }
     Ok(())
+}
+
+/// In a cluster, a host that takes no commands does its part by itself.
+fn commanding_host<'a>(job: &Job, fleet: &'a Fleet) -> Option<&'a HostName> {
+    (!job.is_unattended()).then_some(&fleet.here.host)
 }
 
 fn inventory_with_capacity(
@@ -220,6 +226,7 @@ fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
         let limits = PlanLimits {
             accepts_old_data: job.accepts_old_data,
             tried: &tried,
+            commanded_from: commanding_host(job, &fleet),
         };
         starts.last_plan = fleet.plan_failover(&domus, &job.dead, limits);
     }

@@ -44,6 +44,7 @@ use crate::migration::replicas::{self, RepairScope};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::standby;
+use crate::start::better_replica;
 use crate::start::procedure::StartResult;
 use crate::start::single;
 
@@ -109,7 +110,7 @@ fn attempt_failover(
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
 
     // Check the domains on this host. The domU's disks are not known until its config is found.
-    let host_state = inspect_host(context)?;
+    let mut host_state = inspect_host(context)?;
     let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
     let domains =
         check_local_domains(&first_snapshot).map_err(|refusal| refusal.failure(domu, &job.dead))?;
@@ -123,6 +124,9 @@ fn attempt_failover(
 
     // Check its disks and the other hosts.
     let config = find_config(context, &host_state, domu)?;
+    if !job.is_dry_run {
+        host_state = better_replica::await_data(context, host_state, &config)?;
+    }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
     if job.voucher == Voucher::Nobody && checked.relies_on_dead_hosts() {
         let silent = checked.plan.dead_hosts.clone();
@@ -171,6 +175,7 @@ fn attempt_failover(
     let reason = Some(job.reason.as_str());
     let context = Context { reason, ..context };
     let started = start_with_history(context, &session, job, &checked, &first_snapshot, queued)?;
+    session.may_have_changed.set(true);
     let reminder = record_and_clean_up(
         context,
         &mut session,

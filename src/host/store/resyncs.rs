@@ -2,7 +2,8 @@
 //! has stalled.
 
 use crate::core::drbd::Replica;
-use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs};
+use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs, still_resyncs};
+use crate::core::inventory::StillResyncs;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::ResourceName;
 use crate::host::store::record::{Record, Rules};
@@ -12,12 +13,16 @@ use std::collections::BTreeMap;
 const RECORD: Record<Vec<ResyncProgress>> =
     Record::new("/run/xen-migrate/resyncs.json", Rules::CACHE);
 
-/// The resources whose resync stands still, and since when.
-pub(crate) fn stalled(system: &dyn System, replicas: &[Replica]) -> BTreeMap<ResourceName, Moment> {
+/// The resources whose resync has stalled, with the time, and the resyncs that may be stuck.
+pub(crate) fn stalled(
+    system: &dyn System,
+    replicas: &[Replica],
+) -> (BTreeMap<ResourceName, Moment>, StillResyncs) {
     let now = Moment::from(system.now());
-    stalled_resyncs(
-        &resync_progress(replicas, &RECORD.known_entries(system), now),
-        now,
+    let progress = resync_progress(replicas, &RECORD.known_entries(system), now);
+    (
+        stalled_resyncs(&progress, now),
+        still_resyncs(&progress, now),
     )
 }
 

@@ -185,7 +185,9 @@ fn domus_to_recover(
             .problems()
             .iter()
             .any(|found| found.problem.needs_recover());
-        if needs_recovery && !domus.contains(&domu.name) {
+        // Only watching it tells whether a resync is stuck.
+        let may_be_stuck = !domu.standstills().is_empty();
+        if (needs_recovery || may_be_stuck) && !domus.contains(&domu.name) {
             domus.push(domu.name);
         }
     }

@@ -18,6 +18,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::DomuName;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::caps;
@@ -55,9 +56,19 @@ pub(super) fn recover(
     Ok(exit)
 }
 
-/// Settles the migration, and then makes the domU's connected replicas agree.
+/// Ends stuck resyncs, settles the migration, and then makes the domU's connected replicas agree.
 fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
-    let here = session.inspect_here()?;
+    let mut here = session.inspect_here()?;
+    let disks = here.all_replicas().map(|it| &it.replica);
+    let resyncs = stuck::end(session.context, &here.host, &here.domu, disks);
+    if resyncs.has_reconnected {
+        session.may_have_changed.set(true);
+        here = session.inspect_here()?;
+    }
+    // An unfinished migration is more urgent, and may be what keeps the link from a reconnect.
+    if resyncs.is_any_left && is_in_order(&here, None) {
+        return Ok(Exit::Failed);
+    }
     // Only with three or more disks can DRBD show replicas as in order although they disagree. With
     // fewer, no repair has to follow.
     if !here.has_three_or_more_replicas() {

@@ -21,6 +21,7 @@ use crate::core::stored::status_file::{MigrationState, Moment};
 use crate::core::words::check::Check;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::HostStateCache;
@@ -88,6 +89,12 @@ pub(super) fn start_session_to<'a>(
 /// Inspects both hosts, with all that the checks need.
 pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots> {
     let (mut here, mut there) = session.inspect_both()?;
+    let replicas = Vec::from_iter(here.all_replicas().map(|it| &it.replica));
+    if !session.context.migrate_flags.dry_run
+        && stuck::end(session.context, &here.host, &here.domu, replicas).has_reconnected
+    {
+        (here, there) = session.inspect_both()?;
+    }
     let config_resources = here.resources_with_those_of_config();
     // A cold move starts the domU from its config, so the target has to show the resources of that
     // too, even those that the guest does not use at the moment.

@@ -21,6 +21,9 @@ use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::start::{create, dead_hosts};
 use crate::xen;
+use std::time::Duration;
+
+const BLOCKED_DISK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Claim<'_> {
     /// Does one step, for all resources of the domU.
@@ -46,7 +49,7 @@ impl Claim<'_> {
                 }
             }
             ClaimStep::CheckDrbd => {
-                self.check_drbd()?;
+                self.check_drbd(system.clock() + BLOCKED_DISK_TIMEOUT)?;
                 self.outdate_absent_peers(step)?;
             }
             // `run_steps` stops before this step, which `create_in_turn` does.
@@ -98,7 +101,8 @@ impl Claim<'_> {
     }
 
     /// Reads DRBD again after the promotion, and checks that what the permit rests on still holds.
-    fn check_drbd(&self) -> Result<(), Message> {
+    /// The disks have time `until` then to take writes.
+    fn check_drbd(&self, until: Duration) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.query_replicas(self.system)?;
         // A shared resource is always Primary and was not promoted. It must not have changed.
@@ -122,7 +126,29 @@ impl Claim<'_> {
             let used = replica_for_start(replica, self.permit.cause());
             check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())?;
         }
-        Ok(())
+        // A cold move that is rolled back only puts the guest back as it was.
+        if self.permit.cause() == StartCause::ColdRollback {
+            return Ok(());
+        }
+        let shared = self.permit.shared_proofs().iter().map(|(name, _)| name);
+        let names = Vec::from_iter(self.resources().chain(shared));
+        let mut blocked = replicas.iter().filter(|it| it.holds_back_io());
+        let Some(replica) = blocked.find(|it| names.contains(&&it.resource)) else {
+            return Ok(());
+        };
+        // The guest would hang. But DRBD may only be beginning a resync, or asking its handler.
+        if self.system.clock() >= until {
+            let mut state = replica.describe();
+            state.extend(
+                replica
+                    .suspended
+                    .iter()
+                    .map(|it| format!(" suspended:{it}")),
+            );
+            return Err(msg!("DRBD takes no writes: {}", state));
+        }
+        self.system.sleep_uninterrupted(Duration::from_secs(1));
+        self.check_drbd(until)
     }
 
     /// Demotes every resource, and notes those that stay Primary.

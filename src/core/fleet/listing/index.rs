@@ -221,6 +221,7 @@ impl<'a> InventoryIndex<'a> {
         disk.last_primary = inventory.last_primaries.get(name);
         disk.last_replicated = inventory.last_replicated.get(name).copied();
         disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
+        disk.resync_still_for = inventory.still_resyncs.get(name);
         let guests = inventory
             .guests_while_disconnected
             .get(name)

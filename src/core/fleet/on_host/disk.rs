@@ -6,6 +6,7 @@ use crate::core::drbd::{NO_DISK, Replica, ResourceConfig, Role, Suspension};
 use crate::core::stored::last_primary::LastPrimary;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
+use std::collections::BTreeMap;
 
 /// Whether other domUs may use a disk at the same time. Only the roles of an exclusive disk tell
 /// where a domU is.
@@ -47,6 +48,8 @@ pub struct DiskOnHost<'a> {
     pub last_replicated: Option<Moment>,
     /// Since when the resync has made no progress, if that is long.
     pub resync_stalled_since: Option<Moment>,
+    /// For how many seconds the resync with each peer has not moved.
+    pub resync_still_for: Option<&'a BTreeMap<String, u64>>,
     /// The hosts that count as dead for it, by the declarations in this host's inventory.
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
@@ -65,6 +68,7 @@ impl<'a> DiskOnHost<'a> {
             last_primary: None,
             last_replicated: None,
             resync_stalled_since: None,
+            resync_still_for: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,
             has_outdated_data: false,

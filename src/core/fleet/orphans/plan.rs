@@ -1,8 +1,8 @@
 //! Plans the failover of the whole fleet: which survivor starts which orphan. `failover --fleet`
 //! carries this plan out, and `status` and the rehearsal show it.
 //!
-//! A host may get an orphan only if its own `failover ALL` would start it. The plan does not depend
-//! on the host that makes it.
+//! A host may get an orphan only if its own `failover ALL` would start it. Apart from
+//! [`PlanLimits::commanded_from`], the plan does not depend on the host that makes it.
 
 use super::Orphans;
 use super::room::{FreeMemory, RoomPlan, RoomRequest};
@@ -24,6 +24,8 @@ pub(crate) struct PlanLimits<'a> {
     pub accepts_old_data: bool,
     /// These starts have been tried, and are not planned again.
     pub tried: &'a [(DomuName, HostName)],
+    /// The host that carries the plan out. Of equal hosts, one that it can command is preferred.
+    pub commanded_from: Option<&'a HostName>,
 }
 
 impl Fleet {
@@ -43,7 +45,7 @@ impl Fleet {
                 hosts.retain(|host| !domu.would_fail_to_boot_on(host));
             }
             let unknown_mib = 0;
-            requests.extend(domu.room_request(hosts, unknown_mib));
+            requests.extend(domu.room_request(hosts, unknown_mib, limits.commanded_from));
         }
         RoomPlan::new(requests, &self.free_memory())
     }
@@ -71,7 +73,7 @@ impl Fleet {
         }
         let limits = PlanLimits {
             accepts_old_data: true,
-            tried: &[],
+            ..PlanLimits::default()
         };
         (orphans, self.plan_failover(domus, dead, limits))
     }
@@ -111,7 +113,7 @@ impl Fleet {
             }
             let hosts = good.iter().map(|on| on.host.clone()).collect();
             let unknown_mib = 0;
-            requests.extend(domu.room_request(hosts, unknown_mib));
+            requests.extend(domu.room_request(hosts, unknown_mib, Some(&self.here.host)));
         }
         RoomPlan::new(requests, &self.free_memory())
     }
@@ -214,12 +216,13 @@ impl<'a> Domu<'a> {
     }
 
     /// What the domU needs of these hosts. They are preferred in the order of its entry, but those
-    /// that a verify has doubted, or that are about to go down, come last. Where its config tells no
-    /// memory, `unknown_mib` counts. `None` if there is no host.
+    /// that a verify has doubted, that are about to go down, or that take no commands, come last.
+    /// Where its config tells no memory, `unknown_mib` counts. `None` if there is no host.
     pub(in crate::core::fleet) fn room_request(
         &self,
         mut hosts: Vec<HostName>,
         unknown_mib: u64,
+        commanded_from: Option<&HostName>,
     ) -> Option<RoomRequest> {
         hosts.sort();
         let inventory = self.inventory_for_failover(hosts.first()?)?;
@@ -235,11 +238,19 @@ impl<'a> Domu<'a> {
             .collect();
         hosts.sort_by_key(|host| {
             let position = entry_hosts.iter().position(|named| named.same_host(host));
-            let may_go_down = self
-                .inventory_for_failover(host)
-                .is_some_and(|there| there.maintenance.is_some() || there.may_go_down);
-            let doubted_kib = self.on(host).map(DomuOnHost::doubted_kib);
-            (doubted_kib, may_go_down, position.unwrap_or(usize::MAX))
+            let there = self.inventory_for_failover(host);
+            let may_go_down = there.is_some_and(|it| it.maintenance.is_some() || it.may_go_down);
+            let needs_operator = commanded_from.is_some_and(|us| us != host)
+                && !there.is_some_and(|it| it.accepts_commands);
+            // Without a `verify-alg`, a resync between the survivors has left the different marks.
+            let verified = self.on(host).filter(|on| on.can_be_verified());
+            let doubted_kib = verified.map_or(0, DomuOnHost::doubted_kib);
+            (
+                doubted_kib,
+                may_go_down,
+                needs_operator,
+                position.unwrap_or(usize::MAX),
+            )
         });
         let with_memory = |host: HostName| {
             let mib = self.start_needs_on(&host).and_then(|needs| needs.memory);

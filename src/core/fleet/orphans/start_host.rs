@@ -181,6 +181,13 @@ impl DomuOnHost<'_> {
             && self.disks.iter().all(can_start_from)
     }
 
+    pub(super) fn can_be_verified(&self) -> bool {
+        let files = self.disks.iter().filter_map(|disk| disk.configured);
+        files
+            .flat_map(|file| &file.peers)
+            .any(|peer| !peer.has_no_verify_alg)
+    }
+
     /// How much its disks differ from the replicas that are lost. Writes that those have missed are
     /// marked on all survivors alike, and what a verify has found only on the one that differs.
     pub(crate) fn doubted_kib(&self) -> u64 {

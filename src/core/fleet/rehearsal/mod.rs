@@ -145,8 +145,9 @@ impl Rehearsal {
                 GuestFate::StartsOn(starting_hosts) => {
                     let domain = domu.on(dead).and_then(DomuOnHost::domain);
                     let present_mib = domain.map_or(0, |domain| domain.memory);
-                    requests
-                        .extend(orphan.and_then(|it| it.room_request(starting_hosts, present_mib)));
+                    requests.extend(
+                        orphan.and_then(|it| it.room_request(starting_hosts, present_mib, None)),
+                    );
                 }
                 GuestFate::LeftToUnaskedHost => {}
                 GuestFate::StaysDown(obstacle) => self.risks.push(FailoverRisk {

@@ -110,7 +110,7 @@ impl LinkEnd {
     }
 
     /// The end that a replica has of its connection to `peer`, with the policies of drbd.conf only.
-    pub(super) fn from_replica(
+    pub(crate) fn from_replica(
         host: Message,
         config: &ResourceConfig,
         replica: &Replica,

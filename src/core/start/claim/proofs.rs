@@ -53,9 +53,9 @@ impl Proof {
     /// connected peer may have, for which DRBD 9 keeps the disk here Consistent or Outdated.
     pub(crate) fn allows_force_on(self, replica: Option<&Replica>, cause: StartCause) -> bool {
         let waits_for_lost_disk = |it: &Replica| {
-            let mut of_peers = it.peers.iter().flat_map(|peer| &peer.volumes);
-            let is_best = it.may_be_newest() || !of_peers.any(|v| v.disk.may_be_newest());
-            is_best && !it.is_up_to_date() && it.uncompared_peer_volume().is_some()
+            it.better_peer().is_none()
+                && !it.is_up_to_date()
+                && it.uncompared_peer_volume().is_some()
         };
         self.allows_force()
             || (cause == StartCause::Failover && replica.is_some_and(waits_for_lost_disk))

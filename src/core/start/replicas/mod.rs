@@ -111,6 +111,7 @@ fn proof_for_failover(
 ) -> Result<Proof, Note> {
     check_usable(replica)?;
     check_status_for_failover(replica, configured)?;
+    next_step::check_no_better_peer(facts, replica, configured)?;
     let links = links(replica, Some(configured));
     let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
     // The declaration only stands in for what DRBD cannot see. If it sees all peers, or one that is

@@ -46,6 +46,29 @@ pub(super) fn add_to(
     objection
 }
 
+/// Refuses a failover onto old data beside a connected host that has newer. The promotion would
+/// have to be forced, and give that up.
+pub(super) fn check_no_better_peer(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Result<(), Note> {
+    let Some(peer) = replica.better_peer() else {
+        return Ok(());
+    };
+    let what = msg!(
+        "DRBD {} is Outdated here, and {} has newer data",
+        replica.resource,
+        DrbdLink::of(peer, Some(configured)).display_name()
+    );
+    let failover = OwnCommand::failover(facts.domu).as_fix_if(msg!("it should run"));
+    let advice = match host_with_whole_disks(facts) {
+        Some(host) => failover.on(&host),
+        None => OwnCommand::StatusOfFleet.as_see(),
+    };
+    Err(Note::new(what, [advice]))
+}
+
 fn own_replicas<'a>(facts: &StartFacts<'a>) -> impl Iterator<Item = &'a Replica> {
     let names = own_resources_of(facts.disks).into_iter();
     names.filter_map(|name| facts.replica(name))

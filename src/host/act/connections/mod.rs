@@ -9,12 +9,14 @@
 //! [`permit`] gathers the facts for that.
 
 mod permit;
+pub(crate) mod stuck;
 
-use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
+use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::message::Message;
+use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
@@ -28,6 +30,10 @@ use std::time::Duration;
 
 /// How often [`reconnect`] tries to connect.
 const CONNECT_ATTEMPTS: u32 = 5;
+
+/// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
+/// attempt may fail.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Disconnects from the third hosts that are absent, for the time of a migration.
 pub(super) fn disconnect_absent_thirds(
@@ -176,32 +182,73 @@ pub(super) fn take_data_of(
     Ok(connection.connect_and_discard(system, version, permit)?)
 }
 
-/// Ends a working connection and begins it again, so that DRBD compares the two disks anew. The
-/// peer must be Secondary: it has then written nothing by itself, so its host need not be asked.
+/// Ends a working connection and begins it again, so that DRBD compares the two disks anew. One end
+/// must be Secondary: it has then written nothing by itself. If the peer is Primary, `far` must be
+/// what its host shows.
 pub(crate) fn reconnect(
     system: &dyn System,
     resource: &ResourceName,
     peer_name: &str,
+    far: Option<HostReplica<'_>>,
 ) -> Result<(), Message> {
+    let changed = || msg!("DRBD has changed meanwhile");
     let (_, snapshot) = read_with_options(system, None, resource)?;
     let mut peers = snapshot.replica.peers.iter();
-    let peer = peers
-        .find(|peer| peer.name == peer_name && peer.role == Role::Secondary)
-        .ok_or_else(|| msg!("DRBD has changed meanwhile"))?;
-    let local_end = LinkEnd::from_snapshot(&hostname::host(system)?, &snapshot, Some(peer));
-    let peer_end = LinkEnd::connected_secondary(resource, peer);
-    let permit = may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
-        .map_err(|refusal| refusal.message())?;
-    let connection = connection(&snapshot, peer);
-    connection.disconnect(system)?;
-    // Nothing else would connect it again, so the connect is tried several times.
-    for _ in 1..CONNECT_ATTEMPTS {
-        if connection.connect(system, permit.clone()).is_ok() {
-            return Ok(());
-        }
-        system.sleep_uninterrupted(Duration::from_secs(1));
+    let peer = peers.find(|it| it.name == peer_name).ok_or_else(changed)?;
+    // DRBD 8 would come back with the options of drbd.conf, which the peer refuses.
+    if !peer.is_named() && snapshot.is_temporarily_dual_primary() {
+        return Err(msg!("DRBD {} is in dual-primary mode", resource));
     }
-    Ok(connection.connect(system, permit)?)
+    let us = hostname::host(system)?;
+    let near = HostReplica::of(&us, &snapshot);
+    let (end, secondary) = match far {
+        Some(far) if peer.role == Role::Primary => (far, far.peer(near)),
+        _ => (near, Some(peer)),
+    };
+    let secondary = secondary.filter(|it| it.role == Role::Secondary);
+    let secondary_end = LinkEnd::connected_secondary(resource, secondary.ok_or_else(changed)?);
+    let end = LinkEnd::from_replica(
+        end.host.to_message(),
+        end.configured,
+        end.replica,
+        secondary,
+    )
+    .with_policies_of(&snapshot);
+    let permit = may_connect(&end, &secondary_end, ConnectIntent::KeepBothSides)
+        .map_err(|refusal| refusal.message())?;
+
+    let connection = connection(&snapshot, peer);
+    // Nothing else would connect it again. So the connect is tried several times, and also after a
+    // disconnect that has failed, which may have taken effect all the same.
+    let disconnected = connection.disconnect(system);
+    let mut connected = connection.connect(system, permit.clone());
+    for _ in 1..CONNECT_ATTEMPTS {
+        if connected.is_err() {
+            system.sleep_uninterrupted(Duration::from_secs(1));
+            connected = connection.connect(system, permit.clone());
+        }
+    }
+    Ok(disconnected.and(connected)?)
+}
+
+/// Waits until the resource is ready, or the time for a handshake is over, and returns it as it is
+/// then.
+pub(crate) fn wait_until(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    is_ready: impl Fn(&Replica) -> bool,
+) -> Result<Replica, Message> {
+    let until = system.clock() + HANDSHAKE_TIMEOUT;
+    loop {
+        let mut replicas = drbd.query_replicas(system)?.into_iter();
+        let replica = replicas.find(|replica| replica.resource == *name);
+        let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
+        if is_ready(&replica) || system.clock() >= until {
+            return Ok(replica);
+        }
+        system.sleep_uninterrupted(Duration::from_millis(500));
+    }
 }
 
 /// Begins a resync from this host to `host`. DRBD must still show that host as a connected

@@ -65,7 +65,7 @@ pub(crate) fn take_inventory(
     // Gather the facts that need the whole `host_state`.
     let peers = peers(&host_state);
     let remembered = remembered_fleet::read(system);
-    let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
+    let (stalled_resyncs, still_resyncs) = resyncs::stalled(system, &host_state.drbd.replicas);
     let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
     // The hosts that were declared dead, each with the disks for which that still counts.
     let mut dead_hosts = host_state
@@ -172,6 +172,7 @@ pub(crate) fn take_inventory(
         former_replicas: FORMER_REPLICAS.known_entries(system),
         marks,
         stalled_resyncs,
+        still_resyncs,
         // A stop mark is among the domU's notes, so it is damaged if those cannot be read.
         damaged_marks: domu_notes::read_errors(system, configs.iter().map(|config| &config.domu)),
         dead_hosts,

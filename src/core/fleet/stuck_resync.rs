@@ -1,0 +1,206 @@
+//! Recognises a resync that DRBD has left stuck, and decides whether a reconnect may end it.
+//!
+//! By a race, one end of a link can wait for a message that the other will never send. One look
+//! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
+//! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
+//! never stuck, however slow it is.
+
+use super::location::Domu;
+use super::on_host::DiskOnHost;
+use super::problem::{DomuProblem, Problem};
+use super::resync::{Position, is_in_resync};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
+use crate::core::replication::mismatch::HostReplica;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, HostName};
+use crate::msg;
+use std::time::Duration;
+
+/// How long one end may show a resync of which the other knows nothing.
+pub(crate) const LONGEST_DISPUTE: Duration = Duration::from_secs(15);
+
+/// How long a resync may take to begin. The hosts exchange their bitmaps, and run their handlers.
+const LONGEST_BEGINNING: Duration = Duration::from_secs(120);
+
+/// A resync that waits to begin, or that only one end of its link shows.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Standstill<'a> {
+    /// The end that shows it, with its `peer` and that one's `volume`.
+    end: HostReplica<'a>,
+    peer: &'a Peer,
+    volume: &'a PeerVolume,
+    /// The other end, if its host has answered.
+    far: Option<HostReplica<'a>>,
+    /// The other end shows no resync.
+    is_disputed: bool,
+}
+
+/// The standstills between these replicas of one resource.
+pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a>> {
+    let mut found = Vec::new();
+    for &end in replicas {
+        for peer in end.replica.connected_peers() {
+            let is_far_end = |other: &HostReplica<'_>| end.peer(*other) == Some(peer);
+            let far = replicas.iter().copied().find(is_far_end);
+            let seen_from_far = far.and_then(|far| far.peer(end));
+            for volume in peer.volumes.iter().filter(|it| is_in_resync(it)) {
+                let mut volumes_there = seen_from_far.iter().flat_map(|it| &it.volumes);
+                let is_disputed = volumes_there
+                    .any(|it| it.number == volume.number && it.replication.is_established());
+                // A target with two sources may keep one of them waiting.
+                let may_be_queued = is_copying(end) || far.is_some_and(is_copying);
+                if is_disputed || (volume.replication.is_beginning() && !may_be_queued) {
+                    found.push(Standstill {
+                        end,
+                        peer,
+                        volume,
+                        far,
+                        is_disputed,
+                    });
+                }
+            }
+        }
+    }
+    found
+}
+
+fn is_copying(end: HostReplica<'_>) -> bool {
+    let mut volumes = end.replica.peers.iter().flat_map(|peer| &peer.volumes);
+    volumes.any(|it| it.replication == Replication::SyncTarget)
+}
+
+/// Whether this replica shows a resync or a peer that needs one. If not, no host need be asked.
+pub(crate) fn may_have_standstill(replica: &Replica) -> bool {
+    let mut volumes = replica.connected_peers().flat_map(|peer| &peer.volumes);
+    volumes.any(|it| is_in_resync(it) || matches!(it.disk, Disk::Outdated | Disk::Inconsistent))
+}
+
+impl<'a> Standstill<'a> {
+    /// What two looks have in common if nothing has moved between them.
+    pub(crate) fn identity(&self) -> (HostName, Position, bool) {
+        let position = Position::of(self.end.replica, self.peer, self.volume);
+        (self.end.host.clone(), position, self.is_disputed)
+    }
+
+    pub(crate) fn is_stuck_after(&self, time: Duration) -> bool {
+        time >= LONGEST_BEGINNING || (self.is_disputed && time >= LONGEST_DISPUTE)
+    }
+
+    /// The link as `host` shows it, and its other end, if that host may reconnect it.
+    pub(crate) fn link_to_reconnect(
+        &self,
+        host: &HostName,
+    ) -> Option<(&'a Peer, Option<HostReplica<'a>>)> {
+        if self.obstacle().is_some() {
+            return None;
+        }
+        if let Some(far) = self.far.filter(|far| far.host == host) {
+            return Some((far.peer(self.end)?, Some(self.end)));
+        }
+        // Only its own host can tell whether a Primary can do without the link.
+        let is_judged = self.far.is_some() || self.peer.role == Role::Secondary;
+        (self.end.host == host && is_judged).then_some((self.peer, self.far))
+    }
+
+    /// Why the link must not be interrupted while the disk is in use.
+    fn obstacle(&self) -> Option<Message> {
+        for end in [Some(self.end), self.far].into_iter().flatten() {
+            let replica = end.replica;
+            let is_primary = replica.role == Role::Primary;
+            let primary_peers = replica.peers.iter().filter(|it| it.role == Role::Primary);
+            // Two Primaries would split, and a third host cannot connect beside them.
+            if primary_peers.count() + usize::from(is_primary) > 1 {
+                return Some(msg!("two hosts are Primary"));
+            }
+            let other = match self.far {
+                _ if !is_primary => continue,
+                Some(far) if far.host == end.host => far.peer(self.end),
+                _ => Some(self.peer),
+            };
+            let link = DrbdLink::of(other?, Some(end.configured));
+            let disk = DiskOnHost::new(replica, Some(end.configured));
+            let mut staying = disk.links.iter().filter(|it| it.peer != link.peer);
+            if !replica.is_up_to_date() && !staying.any(DrbdLink::is_up_to_date) {
+                return Some(msg!("{} has no other good disk", end.host));
+            }
+            if link.hosts.iter().any(|host| disk.needs_for_quorum(host)) {
+                return Some(msg!("{} would lose its quorum", end.host));
+            }
+        }
+        None
+    }
+
+    pub(crate) fn message(&self) -> Message {
+        msg!(
+            "the resync of {} between {} and {} is stuck ({})",
+            self.end.replica.resource,
+            self.end.host,
+            self.link().display_name(),
+            self.volume.replication
+        )
+    }
+
+    /// The message, and how to end it. `domu` is a guest on the resource.
+    pub(crate) fn note(&self, domu: &DomuName) -> Note {
+        if let Some(why) = self.obstacle() {
+            let what = msg!("{}, and cannot be reconnected: {}", self.message(), why);
+            let advice = msg!(
+                "Shut down what uses {}, then run on {}: {}",
+                self.end.replica.resource,
+                self.end.host,
+                OwnCommand::Recover(domu)
+            );
+            return Note::new(what, [Advice::Do(advice)]);
+        }
+        let link = self.link();
+        let host = match self.link_to_reconnect(self.end.host) {
+            Some(_) => self.end.host,
+            None => link.host().unwrap_or(self.end.host),
+        };
+        Note::new(self.message(), [Advice::recover(domu).on(host)])
+    }
+
+    fn link(&self) -> DrbdLink<'a> {
+        DrbdLink::of(self.peer, Some(self.end.configured))
+    }
+}
+
+impl<'a> Domu<'a> {
+    pub(crate) fn standstills(&self) -> Vec<Standstill<'a>> {
+        if !self.disks().any(|disk| may_have_standstill(disk.replica)) {
+            return Vec::new();
+        }
+        let resources = self.replicas_by_resource();
+        resources.iter().flat_map(|it| standstills(it)).collect()
+    }
+
+    /// A resync that is stuck, or else one that has stalled. It is reported once, although both of
+    /// its ends may see it.
+    pub(super) fn resync_problem(&self) -> Option<DomuProblem> {
+        for found in self.standstills() {
+            let on = self.on(found.end.host)?;
+            let still_for = on.disk(&found.end.replica.resource)?.resync_still_for;
+            let seconds = still_for.and_then(|it| it.get(&found.peer.name));
+            if seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it))) {
+                let problem = Problem::ResyncStuck {
+                    note: found.note(&self.name),
+                    holds_back_io: on.running_domain().is_some()
+                        && found.end.replica.holds_back_io(),
+                };
+                return Some(self.problem_on(on, problem));
+            }
+        }
+        for on in &self.hosts {
+            for disk in &on.disks {
+                if let Some(since) = disk.resync_stalled_since {
+                    let problem = Problem::ResyncStalled(disk.name().clone(), since);
+                    return Some(self.problem_on(on, problem));
+                }
+            }
+        }
+        None
+    }
+}
