@@ -17,6 +17,7 @@ use crate::core::words::exit::{CommandResult, Exit, Failure, combined_exit, fail
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join, unique};
 use crate::drbd::messages;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
@@ -165,7 +166,11 @@ impl SplitRepair<'_> {
             begun.push((domu, self.begin(domu, &plan).map(|()| plan)));
         }
         for (domu, begun) in begun {
-            if let Err(failure) = begun.and_then(|plan| self.finish(domu, &plan)) {
+            let finished = begun.and_then(|plan| {
+                self.finish(domu, &plan)?;
+                plan.loss.map_or(Ok(()), |loss| Err(failed(loss)))
+            });
+            if let Err(failure) = finished {
                 context.err(msg!("{}: {}", domu.name, failure.text()));
                 exits.push(Exit::Failed);
                 continue;
@@ -261,6 +266,7 @@ impl SplitRepair<'_> {
         let are_joined =
             |ends: &[DomuSnapshot]| plan.discards.iter().all(|it| it.has_worked(keeper, ends));
         let mut ends = self.wait_until(domu, LONGEST_CONNECT, are_joined)?;
+        self.check_data_was_kept(plan, &ends)?;
         if !are_joined(&ends) {
             let mut left = plan.discards.clone();
             left.retain(|it| !it.has_worked(keeper, &ends));
@@ -289,6 +295,7 @@ impl SplitRepair<'_> {
             self.context
                 .warn(msg!("Waiting up to {} min for the resync ...", minutes));
             ends = self.wait_until(domu, LONGEST_RESYNC, is_idle)?;
+            self.check_data_was_kept(plan, &ends)?;
         }
         if !is_idle(&ends) || !are_joined(&ends) {
             return Err(
@@ -297,6 +304,15 @@ impl SplitRepair<'_> {
             );
         }
         self.perform(domu, &keep::remaining_connects(&ends).map_err(failed)?)
+    }
+
+    /// DRBD has the last word on the direction of a resync.
+    fn check_data_was_kept(&self, plan: &KeepPlan, ends: &[DomuSnapshot]) -> CommandResult<()> {
+        let mut discards = plan.discards.iter();
+        match discards.find(|it| it.is_reversed(self.keeper, ends)) {
+            Some(discard) => Err(failed(keep::describe_loss(self.keeper, &discard.resource))),
+            None => Ok(()),
+        }
     }
 
     /// Returns the last snapshots, also if the time is over or the wait is interrupted.
@@ -309,8 +325,10 @@ impl SplitRepair<'_> {
         let until = self.context.system.clock() + limit;
         loop {
             let ends = self.inspect(domu)?;
+            let replicas = Vec::from_iter(ends[0].all_replicas().map(|it| &it.replica));
             if is_done(&ends)
                 || self.context.system.clock() >= until
+                || stuck::end(self.context, &ends[0].host, &domu.name, replicas).is_any_left
                 || self.context.sleep(Duration::from_secs(3)) == SleepEnd::Interrupted
             {
                 return Ok(ends);

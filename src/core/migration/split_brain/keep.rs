@@ -5,7 +5,7 @@
 
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
 use super::{are_unrelated, is_connected};
-use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
+use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::{Advice, Note};
@@ -13,6 +13,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
+use std::collections::BTreeSet;
 
 /// A replica that gives up its changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub(crate) struct Discard {
     pub loser: HostName,
     /// `None`: unknown, as between unrelated data.
     pub written_kib: Option<u64>,
+    /// The current UUIDs of the data that is given up, if they are known not to be the keeper's.
+    generation: Option<BTreeSet<u64>>,
 }
 
 /// One run of `drbdadm`.
@@ -41,6 +44,8 @@ pub(crate) struct KeepPlan {
     /// If nothing is left to discard: the connects that have to wait for the end of the resync.
     pub last_steps: Vec<DrbdStep>,
     pub warnings: Vec<Message>,
+    /// One of several disks has lost the wanted data already.
+    pub loss: Option<Message>,
 }
 
 impl DrbdStep {
@@ -78,6 +83,44 @@ impl DrbdStep {
     }
 }
 
+/// The steps with which the keeper leaves its peers, before any loser does. The demotion or the
+/// disconnect of one loser would make another overwrite it.
+fn steps_of_keeper(
+    keeper: &DomuSnapshot,
+    kept: &ResourceSnapshot,
+    losers: &[&Peer],
+) -> Vec<DrbdStep> {
+    let (host, name) = (&keeper.host, &kept.replica.resource);
+    // The target of a resync gets the disk state of its source, so all would end up Outdated.
+    if needs_forcing(keeper, kept) {
+        return vec![
+            DrbdStep::disconnect(host, name),
+            DrbdStep::new(host, &["primary", "--force", name.as_str()]),
+            DrbdStep::new(host, &["secondary", name.as_str()]),
+        ];
+    }
+    let mut steps = Vec::new();
+    for peer in losers.iter().filter(|peer| is_exposed_to(kept, peer)) {
+        let operand = kept.configured.resource_and_host_operand(&peer.name);
+        steps.push(DrbdStep::new(host, &["disconnect", &operand]));
+    }
+    steps
+}
+
+fn needs_forcing(keeper: &DomuSnapshot, kept: &ResourceSnapshot) -> bool {
+    let mut volumes = kept.replica.volumes.iter();
+    keeper.drbd_version == Some(DrbdVersion::V9)
+        && kept.replica.role == Role::Secondary
+        && volumes.any(|volume| volume.disk == Disk::Outdated)
+}
+
+/// See [`crate::core::replication::lone_writes`].
+fn is_exposed_to(kept: &ResourceSnapshot, loser: &Peer) -> bool {
+    kept.configured.has_three_disks()
+        && kept.replica.role == Role::Secondary
+        && loser.connection != Connection::StandAlone
+}
+
 /// The steps with which a loser leaves all its peers, and the one with which it then takes the data
 /// of the keeper.
 fn steps_of_loser(
@@ -98,7 +141,7 @@ fn steps_of_loser(
         leave.push(step(&["secondary"], name));
     }
     // DRBD heeds no discard between unrelated data, but fills a disk with new metadata.
-    if are_unrelated(kept, lost) {
+    if needs_new_metadata(kept, lost, &loser.host) {
         leave.push(step(&["down"], name));
         leave.push(step(&version.with_option("create-md", "--force"), name));
         return (leave, step(&["up"], name));
@@ -108,23 +151,74 @@ fn steps_of_loser(
     (leave, step(&version.discard_words(), &operand))
 }
 
+/// A generation leaves out the bitmap UUIDs of connected peers, but DRBD connects no unrelated data.
+fn needs_new_metadata(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> bool {
+    are_unrelated(kept, lost) && !is_connected(kept, loser)
+}
+
+fn current_uuids(resource: &ResourceSnapshot) -> Option<&BTreeSet<u64>> {
+    Some(&resource.replica.data_generation.as_ref()?.current)
+}
+
+/// `None` unless both generations are known.
+fn have_one_generation(one: &ResourceSnapshot, other: &ResourceSnapshot) -> Option<bool> {
+    Some(current_uuids(one)? == current_uuids(other)?)
+}
+
+/// Whether the two are connected, and yet DRBD leaves each its own generation.
+fn is_split_though_connected(kept: &ResourceSnapshot, lost: &ResourceSnapshot) -> bool {
+    let mut volumes = lost.replica.volumes.iter();
+    have_one_generation(kept, lost) == Some(false)
+        && !lost.replica.is_resync_target()
+        && !volumes.any(|volume| volume.disk.is_unusable())
+}
+
 impl Discard {
-    /// Whether the loser is connected to the keeper again.
+    /// The replicas of the keeper and of the loser.
+    fn replicas<'a>(
+        &self,
+        keeper: &HostName,
+        ends: &'a [DomuSnapshot],
+    ) -> Option<(&'a ResourceSnapshot, &'a ResourceSnapshot)> {
+        let on = |host: &HostName| {
+            let end = ends.iter().find(|end| end.host.same_host(host))?;
+            end.replica(&self.resource)
+        };
+        on(keeper).zip(on(&self.loser))
+    }
+
+    /// Whether the loser is connected to the keeper again, and has or gets the same data.
     pub(crate) fn has_worked(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
-        let loser = ends.iter().find(|end| end.host == self.loser);
-        let resource = loser.and_then(|end| end.replica(&self.resource));
-        resource.is_some_and(|resource| is_connected(resource, keeper))
+        self.replicas(keeper, ends).is_some_and(|(kept, lost)| {
+            is_connected(lost, keeper) && !is_split_though_connected(kept, lost)
+        })
+    }
+
+    /// Whether the keeper has or gets the data that was to be given up.
+    pub(crate) fn is_reversed(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
+        self.replicas(keeper, ends).is_some_and(|(kept, lost)| {
+            (kept.replica.is_resync_target() && !lost.replica.is_resync_target())
+                || current_uuids(kept).is_some_and(|it| Some(it) == self.generation.as_ref())
+        })
     }
 }
 
-/// Every replica that is not connected to the keeper is a loser.
+/// Every replica is a loser, unless it is connected to the keeper and has its generation.
 pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
     check_is_not_shared(ends)?;
     let mut plan = KeepPlan::default();
-    let mut connects = Vec::new();
+    let (mut leaves, mut connects) = (Vec::new(), Vec::new());
+    let mut without_own_data = Vec::new();
     for kept in &keeper.replicas {
         let name = &kept.replica.resource;
         check_all_have_answered(keeper, name, ends)?;
+        if kept.replica.is_resync_target() && keeper.domains.is_empty() {
+            return Err(see_status(describe_loss(&keeper.host, name)));
+        }
+        if has_no_data_of_its_own(keeper, kept, ends) {
+            without_own_data.push(name);
+        }
+        let mut losers = Vec::new();
         for loser in ends.iter().filter(|end| is_loser(keeper, kept, end)) {
             let (lost, towards_keeper, towards_loser) = check_replicas(keeper, kept, loser)?;
             let loser_end = LinkEnd::of(loser, name, &keeper.host).with_policies_of(kept);
@@ -136,21 +230,39 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
 
             // All losers leave first. Together they could have a quorum, which beats a discard.
             let (leave, join) = steps_of_loser(loser, lost, kept, towards_keeper, &permit);
-            plan.steps.extend(leave);
+            leaves.extend(leave);
             connects.push(join);
-            connects.push(DrbdStep::connect(
-                &keeper.host,
-                kept,
-                towards_loser,
-                &permit,
-            ));
+            let mut connect = DrbdStep::connect(&keeper.host, kept, towards_loser, &permit);
+            connect.is_precaution &=
+                !needs_forcing(keeper, kept) && !is_exposed_to(kept, towards_loser);
+            connects.push(connect);
+            losers.push(towards_loser);
             plan.warnings.extend(warning(kept, lost, &loser.host));
             let written = lost.kib_written_without(&keeper.host);
             plan.discards.push(Discard {
                 resource: name.clone(),
                 loser: loser.host.clone(),
-                written_kib: written.filter(|_| !are_unrelated(kept, lost)),
+                written_kib: written.filter(|_| !needs_new_metadata(kept, lost, &loser.host)),
+                generation: current_uuids(lost)
+                    .filter(|_| have_one_generation(kept, lost) == Some(false))
+                    .cloned(),
             });
+        }
+        if !losers.is_empty() {
+            plan.steps.extend(steps_of_keeper(keeper, kept, &losers));
+        }
+    }
+    if let Some(name) = without_own_data.first() {
+        let loss = describe_loss(&keeper.host, name);
+        let mut discards = plan.discards.iter();
+        if discards.all(|it| without_own_data.contains(&&it.resource)) {
+            return Err(Note::new(loss, [Advice::recover(&keeper.domu)]));
+        }
+        // Equal disks do not show who has overwritten whom. A failover has noted whom it has left.
+        let mut abandoned = ends.iter().flat_map(DomuSnapshot::abandoned_data);
+        if abandoned.any(|it| it.host.same_host(&keeper.host)) {
+            plan.warnings.push(msg!("WARNING: {}", loss.clone()));
+            plan.loss = Some(loss);
         }
     }
     if plan.discards.is_empty() {
@@ -160,8 +272,35 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
         let mixed = warnings_of_connected_disks(keeper, &plan.discards);
         plan.warnings.extend(mixed);
     }
+    plan.steps.extend(leaves);
     plan.steps.extend(connects);
     Ok(plan)
+}
+
+/// Whether all losers have the keeper's generation, as after a third replica has overwritten it.
+fn has_no_data_of_its_own(
+    keeper: &DomuSnapshot,
+    kept: &ResourceSnapshot,
+    ends: &[DomuSnapshot],
+) -> bool {
+    let is_equal = |loser: &DomuSnapshot| {
+        let lost = loser.replica(&kept.replica.resource);
+        lost.is_some_and(|lost| have_one_generation(kept, lost) == Some(true))
+            && kept.kib_written_without(&loser.host) == Some(0)
+    };
+    let losers = Vec::from_iter(ends.iter().filter(|end| is_loser(keeper, kept, end)));
+    kept.configured.has_three_disks()
+        && keeper.domains.is_empty()
+        && !losers.is_empty()
+        && losers.into_iter().all(is_equal)
+}
+
+pub(crate) fn describe_loss(keeper: &HostName, name: &ResourceName) -> Message {
+    msg!(
+        "{} has no data of its own in DRBD {}. Any writes that only it had are gone.",
+        keeper,
+        name
+    )
 }
 
 /// Refuses if all that is still StandAlone leads to hosts that have not answered.
@@ -213,9 +352,12 @@ pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>,
 fn is_loser(keeper: &DomuSnapshot, kept: &ResourceSnapshot, end: &DomuSnapshot) -> bool {
     let links = kept.links();
     let mut to_end = links.iter().filter(|link| link.may_lead_to(&end.host));
+    let name = &kept.replica.resource;
+    let lost = end.replica(name);
+    let is_split = lost.is_some_and(|lost| is_split_though_connected(kept, lost));
     end.host != keeper.host
-        && to_end.any(|link| !link.is_connected() && !link.is_diskless)
-        && !has_failed_disk(end, &kept.replica.resource)
+        && to_end.any(|link| (is_split || !link.is_connected()) && !link.is_diskless)
+        && !has_failed_disk(end, name)
 }
 
 /// Each side of a shared resource has the only current data of its own guests.
@@ -353,7 +495,13 @@ fn check_replicas<'a>(
 fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> Vec<Message> {
     let mut warnings = Vec::new();
     for kept in keeper.replicas.iter().filter(|_| keeper.domains.is_empty()) {
-        if let Some(discard) = discards.iter().find(|it| is_connected(kept, &it.loser)) {
+        let is_spared = |loser: &HostName| {
+            let mut of_disk = discards
+                .iter()
+                .filter(|it| it.resource == kept.replica.resource);
+            is_connected(kept, loser) && of_disk.all(|it| it.loser != *loser)
+        };
+        if let Some(discard) = discards.iter().find(|it| is_spared(&it.loser)) {
             warnings.push(msg!(
                 "WARNING: DRBD {} is connected, and keeps what {} has written. The disks of {} may not fit together.",
                 kept.replica.resource,
@@ -368,7 +516,7 @@ fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> V
 /// What the figures do not show.
 fn warning(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> Option<Message> {
     let (name, file) = (&kept.replica.resource, &kept.configured);
-    if are_unrelated(kept, lost) {
+    if needs_new_metadata(kept, lost, loser) {
         return Some(msg!(
             "WARNING: the disks of DRBD {} have no recent data in common. All on {} is lost.",
             name,
