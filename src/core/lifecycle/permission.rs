@@ -132,6 +132,11 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
             why
         );
     }
+    // After a failover, only DRBD could show the home that the peer runs its domU.
+    let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
+    if here.domains.is_empty() && links.any(|it| it.leads_to(peer) && it.is_standalone()) {
+        return msg!("DRBD is StandAlone, so it cannot see who has {}", here.domu);
+    }
     msg!("permission denied: {} is not a domU of {}", here.domu, peer)
 }
 

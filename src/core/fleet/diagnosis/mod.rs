@@ -69,7 +69,7 @@ impl<'a> Domu<'a> {
             found.retain(|each| each.problem != Problem::StartedElsewhere);
         }
         found.extend(self.second_writer_problem());
-        found.extend(self.stalled_resync());
+        found.extend(self.resync_problem());
         found.extend(self.shared_split_brain_problems());
         if let Some(namesake) = self.namesakes.first() {
             // The start that a stop advises would be refused.
@@ -156,6 +156,8 @@ impl<'a> Domu<'a> {
         let has_outdated_entry = earlier
             .iter()
             .any(|found| matches!(found.problem, Problem::OutdatedEntry(_)));
+        let has_choice = earlier.iter().any(|it| it.problem == Problem::StandAlone)
+            && self.needs_choice_of_side();
         problems.retain(|problem| match problem {
             // The earlier problem does not tell of this domain.
             Problem::SecondDomain(_) => true,
@@ -164,8 +166,8 @@ impl<'a> Domu<'a> {
             // `recover` corrects no outdated entry while a migration is interrupted. So if that
             // entry is the earlier problem, the migration needs a `recover` of its own.
             Problem::Interrupted(..) => has_outdated_entry,
-            // `recover` does not look at the replica of a third host.
-            Problem::StandAlone => is_third,
+            // `recover` does not look at the replica of a third host, unless it has `--keep`.
+            Problem::StandAlone => is_third && !has_choice,
             other => !other.needs_recover(),
         });
     }
@@ -190,19 +192,6 @@ impl<'a> Domu<'a> {
             found.extend(problem.map(|problem| self.problem_on(self.here(), problem)));
         }
         found
-    }
-
-    /// A resync that makes no progress. It is reported once, although both of its ends see it.
-    fn stalled_resync(&self) -> Option<DomuProblem> {
-        for on in &self.hosts {
-            for disk in &on.disks {
-                if let Some(since) = disk.resync_stalled_since {
-                    let problem = Problem::ResyncStalled(disk.name().clone(), since);
-                    return Some(self.problem_on(on, problem));
-                }
-            }
-        }
-        None
     }
 
     /// Wraps a problem that was found on one host, with the facts that its advice needs.

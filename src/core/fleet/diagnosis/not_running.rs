@@ -158,12 +158,18 @@ impl<'a> Domu<'a> {
             && (self.is_stopped_as_seen_by(on) || self.disks().next().is_none())
     }
 
-    /// The problem of a domU that is down and should run, for when no other rule has found
+    /// The problem of a domU that is down and should run or could not, if no other rule has found
     /// anything. [`Self::absence_problem`] reports a stop only on a host that can simply start the
     /// domU, and there may be none.
     pub(super) fn unexplained_stop(&self) -> Option<DomuProblem> {
-        if self.may_be_kept_off() || self.location != Location::Stopped {
+        if self.location != Location::Stopped {
             return None;
+        }
+        if self.may_be_kept_off() {
+            // Its next start would be refused. A failed disk has a problem of its own.
+            let older = self.only_outdated_disks_problem()?;
+            let has_failed_disk = self.disks().any(DiskOnHost::has_failed);
+            return (!has_failed_disk).then(|| self.problem_on(self.here(), older));
         }
         let home = self.home_if_answered()?;
         let is_on_drbd = !home.disks.is_empty();

@@ -108,6 +108,17 @@ impl<'a> Domu<'a> {
         {
             return true;
         }
+        // One side of a split brain has left this third replica, and `recover --keep` connects it.
+        let back = self
+            .on(host)
+            .and_then(|it| it.disk(disk.name())?.link_to(on.host));
+        if on.domains.is_empty()
+            && disk.links.len() > 1
+            && back.is_some_and(DrbdLink::is_standalone)
+            && self.needs_choice_of_side()
+        {
+            return true;
+        }
         match self.answer_status(host) {
             // That host is the problem, and is reported once for all domUs.
             AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => true,
