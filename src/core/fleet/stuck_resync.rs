@@ -19,13 +19,13 @@ use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 use std::time::Duration;
 
-/// How long one end may show a resync of which the other knows nothing.
+/// How long the two ends may disagree about a resync.
 pub(crate) const LONGEST_DISPUTE: Duration = Duration::from_secs(15);
 
 /// How long a resync may take to begin. The hosts exchange their bitmaps, and run their handlers.
 const LONGEST_BEGINNING: Duration = Duration::from_secs(120);
 
-/// A resync that waits to begin, or that only one end of its link shows.
+/// A resync that waits to begin, or on which the ends of its link disagree.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Standstill<'a> {
     /// The end that shows it, with its `peer` and that one's `volume`.
@@ -34,7 +34,7 @@ pub(crate) struct Standstill<'a> {
     volume: &'a PeerVolume,
     /// The other end, if its host has answered.
     far: Option<HostReplica<'a>>,
-    /// The other end shows no resync.
+    /// The other end does not take its part in it.
     is_disputed: bool,
 }
 
@@ -48,8 +48,8 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
             let seen_from_far = far.and_then(|far| far.peer(end));
             for volume in peer.volumes.iter().filter(|it| is_in_resync(it)) {
                 let mut volumes_there = seen_from_far.iter().flat_map(|it| &it.volumes);
-                let is_disputed = volumes_there
-                    .any(|it| it.number == volume.number && it.replication.is_established());
+                let is_disputed =
+                    volumes_there.any(|it| it.number == volume.number && disagrees(it, volume));
                 // A target with two sources may keep one of them waiting.
                 let may_be_queued = is_copying(end) || far.is_some_and(is_copying);
                 if is_disputed || (volume.replication.is_beginning() && !may_be_queued) {
@@ -65,6 +65,12 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
         }
     }
     found
+}
+
+/// Whether the far end shows no resync, or takes the same part in it. Both ends become the source if
+/// a crashed Primary's disk is attached to a standing connection, and then its peer's.
+fn disagrees(there: &PeerVolume, here: &PeerVolume) -> bool {
+    there.replication.is_established() || there.replication == here.replication
 }
 
 fn is_copying(end: HostReplica<'_>) -> bool {
