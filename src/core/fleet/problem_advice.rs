@@ -404,9 +404,11 @@ fn choose_older_disk(
         let is_best = msg!("{} has the best data that is left", host);
         OwnCommand::failover(domu).as_fix_if(is_best).on(host)
     };
-    attach
-        .iter()
-        .cloned()
-        .chain(outdated.iter().map(accept))
-        .collect()
+    let mut advice = Vec::from_iter(attach.clone());
+    advice.extend(outdated.iter().map(accept));
+    // Connected peers become UpToDate too, but do not get the generation of a forced promotion.
+    if attach.is_none() && outdated.len() > 2 {
+        advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
+    }
+    advice
 }
