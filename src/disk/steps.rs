@@ -388,9 +388,13 @@ impl JobOnHost<'_> {
         let is_owed = verify::is_owed(self.system, self.job);
         verify::watch(self.system, self.job, true)?;
         let limit = size_option(size.0 + BLOCK);
+        let timeout = self.system.clock() + TIME_LIMIT;
         let resized = self.resize(minor, &[&limit, "--assume-clean"], true);
         if device_size(self.system, minor) == Some(Size(size.0 + BLOCK)) {
             self.fill(&format!("/dev/drbd{minor}"), None, size.0, BLOCK)?;
+        } else if resized.is_ok() || self.system.clock() >= timeout {
+            // DRBD has not refused, so the block may still come, unwritten.
+            return resized;
         }
         verify::watch(self.system, self.job, is_owed)?;
         resized
