@@ -93,12 +93,11 @@ impl BatchRun<'_> {
                 .push(domu_blocked_by(domu, &self.here.host, objection));
             recovery.unrecovered_domus.push(domu.clone());
         }
-        for domu in self.domus_to_migrate() {
-            if !self.request.is_dry_run()
-                && stuck::end_of_domu(context, &self.here, &domu).has_reconnected
-            {
-                (recovery.found_interrupted, recovery.was_tried) = (true, true);
-            }
+        // The plan would leave these domUs out, so no migration would get to end their resyncs.
+        if !self.request.is_dry_run()
+            && stuck::end_of_batch(context, &self.here, &self.domus_to_migrate()).has_reconnected
+        {
+            (recovery.found_interrupted, recovery.was_tried) = (true, true);
         }
         recovery
     }

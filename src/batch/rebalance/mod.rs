@@ -170,7 +170,7 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
         }
         let mut is_in_vain = false;
         for domu in &resyncing {
-            let replicas = domu.here().disks.iter().map(|disk| disk.replica);
+            let replicas = domu.disks().map(|disk| disk.replica);
             is_in_vain |= stuck::end(context, &fleet.here.host, &domu.name, replicas).is_any_left;
         }
         if is_in_vain || context.sleep(Duration::from_secs(5)) == SleepEnd::Interrupted {

@@ -15,7 +15,7 @@ use crate::core::replication::mismatch::HostReplica;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use std::time::Duration;
 
@@ -67,8 +67,8 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
     found
 }
 
-/// Whether the far end shows no resync, or takes the same part in it. Both ends become the source if
-/// a crashed Primary's disk is attached to a standing connection, and then its peer's.
+/// Whether the far end shows no resync, or takes the same part in it. Both ends become the source
+/// if a crashed Primary's disk is attached to a standing connection, and then its peer's.
 fn disagrees(there: &PeerVolume, here: &PeerVolume) -> bool {
     there.replication.is_established() || there.replication == here.replication
 }
@@ -78,7 +78,7 @@ fn is_copying(end: HostReplica<'_>) -> bool {
     volumes.any(|it| it.replication == Replication::SyncTarget)
 }
 
-/// Whether this replica shows a resync or a peer that needs one. If not, no host need be asked.
+/// Whether this replica shows a resync or a peer that needs one. If not, only a peer can show one.
 pub(crate) fn may_have_standstill(replica: &Replica) -> bool {
     let mut volumes = replica.connected_peers().flat_map(|peer| &peer.volumes);
     volumes.any(|it| is_in_resync(it) || matches!(it.disk, Disk::Outdated | Disk::Inconsistent))
@@ -89,6 +89,17 @@ impl<'a> Standstill<'a> {
     pub(crate) fn identity(&self) -> (HostName, Position, bool) {
         let position = Position::of(self.end.replica, self.peer, self.volume);
         (self.end.host.clone(), position, self.is_disputed)
+    }
+
+    pub(crate) fn resource(&self) -> &'a ResourceName {
+        &self.end.replica.resource
+    }
+
+    pub(crate) fn shares_link_with(&self, other: &Standstill<'a>) -> bool {
+        let is_at_same_end = self.end.host == other.end.host && self.peer == other.peer;
+        let is_at_far_end = self.far.is_some_and(|far| far.host == other.end.host)
+            && other.far.is_some_and(|far| far.host == self.end.host);
+        self.resource() == other.resource() && (is_at_same_end || is_at_far_end)
     }
 
     pub(crate) fn is_stuck_after(&self, time: Duration) -> bool {

@@ -195,7 +195,8 @@ fn domus_to_recover(
     // be read may hide a disagreement, so that domU is included, too.
     if let Some(fleet) = replicas::survey_connected_hosts(context, &host_state.host)? {
         for domu in fleet.domus() {
-            if (!domu.mismatches().is_empty() || domu.has_unread_generation())
+            let may_be_stuck = !domu.standstills().is_empty();
+            if (!domu.mismatches().is_empty() || domu.has_unread_generation() || may_be_stuck)
                 && !domus.contains(&domu.name)
                 && host_state.knows_domu(context.system, &domu.name)
             {

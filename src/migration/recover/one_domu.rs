@@ -60,7 +60,12 @@ pub(super) fn recover(
 fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
     let mut here = session.inspect_here()?;
     let disks = here.all_replicas().map(|it| &it.replica);
-    let resyncs = stuck::end(session.context, &here.host, &here.domu, disks);
+    let resyncs = if scope == RecoveryScope::Everything && is_in_order(&here, None) {
+        let names = Vec::from_iter(disks.map(|it| it.resource.clone()));
+        stuck::end_of_resources(session.context, &here.host, &here.domu, names)
+    } else {
+        stuck::end(session.context, &here.host, &here.domu, disks)
+    };
     if resyncs.has_reconnected {
         session.may_have_changed.set(true);
         here = session.inspect_here()?;

@@ -10,7 +10,7 @@ use crate::core::fleet::{Standstill, is_resyncing, may_have_standstill, standsti
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::storage::all_resources_of;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostState, drbd_state};
 use crate::host::peers::Peers;
@@ -32,108 +32,156 @@ pub(crate) struct StuckResyncs {
 
 /// Ends the stuck resyncs of the disks in the domU's config.
 pub(crate) fn end_of_domu(context: Context<'_>, here: &HostState, domu: &DomuName) -> StuckResyncs {
-    let mut replicas = Vec::from_iter(&here.drbd.replicas);
-    replicas.retain(|it| may_have_standstill(it));
-    if !replicas.is_empty() {
-        let (_, disks) = here.find_config(context.system, domu);
-        replicas.retain(|it| all_resources_of(&disks).contains(&&it.resource));
-    }
-    end(context, &here.host, domu, replicas)
+    let suspects = suspects_of(context, here, domu);
+    end_of_resources(context, &here.host, domu, suspects)
 }
 
-/// Ends the stuck resyncs of these replicas of this host, `us`. It runs no program if they are at
-/// rest, and returns as soon as DRBD moves.
+/// Like [`end_of_domu`], but for all at once. What this host cannot reconnect is not watched,
+/// because the healthy domUs would wait for that.
+pub(crate) fn end_of_batch(
+    context: Context<'_>,
+    here: &HostState,
+    domus: &[DomuName],
+) -> StuckResyncs {
+    let with_suspects = |domu: &DomuName| (domu.clone(), suspects_of(context, here, domu));
+    let wanted = Vec::from_iter(domus.iter().map(with_suspects));
+    watch(context, &here.host, &wanted, |it| {
+        it.link_to_reconnect(&here.host).is_some()
+    })
+}
+
+fn suspects_of(context: Context<'_>, here: &HostState, domu: &DomuName) -> Vec<ResourceName> {
+    let mut names = suspects(&here.drbd.replicas);
+    if !names.is_empty() {
+        let (_, disks) = here.find_config(context.system, domu);
+        names.retain(|it| all_resources_of(&disks).contains(&it));
+    }
+    names
+}
+
+fn suspects<'a>(replicas: impl IntoIterator<Item = &'a Replica>) -> Vec<ResourceName> {
+    let found = replicas.into_iter().filter(|it| may_have_standstill(it));
+    unique(found.map(|it| it.resource.clone()))
+}
+
+/// Ends the stuck resyncs of which these replicas show a sign. They may be those of any host, and
+/// `us` is this one. It runs no program if they are at rest.
 pub(crate) fn end<'a>(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,
     replicas: impl IntoIterator<Item = &'a Replica>,
 ) -> StuckResyncs {
-    let mut watch = ResyncWatch {
-        context,
-        us,
-        domu,
-        result: StuckResyncs::default(),
+    end_of_resources(context, us, domu, suspects(replicas))
+}
+
+/// Asks the other ends in any case, because one of them may be the only one that shows the resync.
+pub(crate) fn end_of_resources(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    names: Vec<ResourceName>,
+) -> StuckResyncs {
+    watch(context, us, &[(domu.clone(), names)], |_| true)
+}
+
+/// Looks at all ends until each standstill of the first look has passed, or has proved to be stuck.
+fn watch(
+    context: Context<'_>,
+    us: &HostName,
+    wanted: &[(DomuName, Vec<ResourceName>)],
+    matters: impl Fn(&Standstill<'_>) -> bool,
+) -> StuckResyncs {
+    let (system, mut result) = (context.system, StuckResyncs::default());
+    if wanted.iter().all(|(_, names)| names.is_empty()) {
+        return result;
+    }
+    let mut drbd = drbd_state(system, us);
+    let mut first_look = None;
+    loop {
+        let (mut own, mut questions) = (Vec::new(), Vec::new());
+        for (domu, names) in wanted {
+            for here in names
+                .iter()
+                .filter_map(|it| drbd.resource_without_options(it))
+            {
+                for link in links(&here.replica, Some(&here.configured)) {
+                    let host = link.connected_host_with_disk();
+                    questions.extend(host.map(|it| (it.clone(), (domu.clone(), names.clone()))));
+                }
+                own.push((domu, here));
+            }
+        }
+        let mut peers = Peers::new(system, us);
+        let questions = unique(questions);
+        peers.ask_each(system, questions.iter().cloned());
+        let mut found = Vec::new();
+        for (domu, here) in &own {
+            let mut ends = vec![HostReplica::of(us, here)];
+            for (host, _) in questions.iter().filter(|(_, (about, _))| about == *domu) {
+                if let Some(there) = peers.snapshot(host, domu) {
+                    let resource = there.any_replica(&here.replica.resource);
+                    ends.extend(resource.map(|it| HostReplica::of(&there.host, it)));
+                }
+            }
+            found.extend(standstills(&ends).into_iter().map(|it| (*domu, it)));
+        }
+
+        let identities = Vec::from_iter(found.iter().map(|(_, it)| it.identity()));
+        let (since, lasting) = first_look.get_or_insert((system.clock(), identities.clone()));
+        lasting.retain(|it| identities.contains(it));
+        found.retain(|(_, it)| lasting.contains(&it.identity()) && matters(it));
+        if found.is_empty() {
+            return result;
+        }
+        // Then `status` knows at once how long it has lasted.
+        resyncs::note_progress(system, &drbd.replicas);
+        let watched = system.clock() - *since;
+        if let Some((domu, stuck)) = found.iter().find(|(_, it)| it.is_stuck_after(watched)) {
+            if let Err(Note { what, advice }) =
+                end_one(context, us, domu, &drbd, stuck, &mut result)
+            {
+                let advice = Vec::from_iter(advice.iter().map(|it| it.as_seen_from(us)));
+                context.print_with_advice(To::Err, &msg!("{}: {}", domu, what), &advice);
+                result.is_any_left = true;
+            }
+            // Each link is tried once.
+            for (_, done) in found.iter().filter(|(_, it)| it.shares_link_with(stuck)) {
+                lasting.retain(|it| *it != done.identity());
+            }
+        } else if context.sleep(LOOK_INTERVAL) == SleepEnd::Interrupted {
+            return result;
+        }
+        drbd = drbd.with_current_replicas(system);
+    }
+}
+
+fn end_one(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    drbd: &DrbdState,
+    stuck: &Standstill<'_>,
+    result: &mut StuckResyncs,
+) -> Result<(), Note> {
+    let (system, name) = (context.system, stuck.resource());
+    let link = stuck.link_to_reconnect(us);
+    let (peer, far) = link.ok_or_else(|| stuck.note(domu))?;
+    let text = msg!("{}: {}; reconnecting ...", domu, stuck.message());
+    system.log(&text.english());
+    context.warn_asker(text);
+    result.has_reconnected = true;
+
+    let is_this = |now: &Peer| now.name == peer.name;
+    let is_connected = |now: &Replica| now.connected_peers().any(is_this);
+    let is_over = |now: &Replica| is_connected(now) && !is_resyncing(now);
+    let after = reconnect(system, name, &peer.name, far)
+        .and_then(|()| wait_until(system, drbd, name, is_over));
+    let why = match after {
+        Ok(replica) if is_connected(&replica) => return Ok(()),
+        Ok(_) => msg!("DRBD {} has not connected.", name),
+        Err(why) => why,
     };
-    for replica in replicas.into_iter().filter(|it| may_have_standstill(it)) {
-        if let Err(Note { what, advice }) = watch.end_if_stuck(&replica.resource) {
-            let advice = Vec::from_iter(advice.iter().map(|it| it.as_seen_from(us)));
-            context.print_with_advice(To::Err, &msg!("{}: {}", domu, what), &advice);
-            watch.result.is_any_left = true;
-        }
-    }
-    watch.result
-}
-
-struct ResyncWatch<'a> {
-    context: Context<'a>,
-    us: &'a HostName,
-    domu: &'a DomuName,
-    result: StuckResyncs,
-}
-
-impl ResyncWatch<'_> {
-    /// Looks at all ends until the standstills of the first look have passed, or prove to be stuck.
-    fn end_if_stuck(&mut self, name: &ResourceName) -> Result<(), Note> {
-        let (system, us) = (self.context.system, self.us);
-        let mut drbd = drbd_state(system, us);
-        let wanted = [(self.domu.clone(), vec![name.clone()])];
-        let mut first_look = None;
-        while let Some(here) = drbd.resource_without_options(name) {
-            // Then `status` knows at once how long it has lasted.
-            resyncs::note_progress(system, &drbd.replicas);
-            let links = links(&here.replica, Some(&here.configured));
-            let hosts = links.iter().filter_map(|it| it.connected_host_with_disk());
-            let hosts = Vec::from_iter(hosts.cloned());
-            let others = Peers::new(system, us).ask_all(system, &hosts, &wanted);
-            let mut ends = vec![HostReplica::of(us, &here)];
-            for there in &others {
-                let resource = there.any_replica(name);
-                ends.extend(resource.map(|it| HostReplica::of(&there.host, it)));
-            }
-
-            let mut found = standstills(&ends);
-            let identities = Vec::from_iter(found.iter().map(Standstill::identity));
-            let (since, lasting) = first_look.get_or_insert((system.clock(), identities.clone()));
-            lasting.retain(|it| identities.contains(it));
-            found.retain(|it| lasting.contains(&it.identity()));
-            let watched = system.clock() - *since;
-            if let Some(stuck) = found.iter().find(|it| it.is_stuck_after(watched)) {
-                return self.reconnect(&drbd, name, stuck);
-            }
-            if found.is_empty() || self.context.sleep(LOOK_INTERVAL) == SleepEnd::Interrupted {
-                break;
-            }
-            drbd = drbd.with_current_replicas(system);
-        }
-        Ok(())
-    }
-
-    fn reconnect(
-        &mut self,
-        drbd: &DrbdState,
-        name: &ResourceName,
-        stuck: &Standstill<'_>,
-    ) -> Result<(), Note> {
-        let system = self.context.system;
-        let link = stuck.link_to_reconnect(self.us);
-        let (peer, far) = link.ok_or_else(|| stuck.note(self.domu))?;
-        let text = msg!("{}: {}; reconnecting ...", self.domu, stuck.message());
-        system.log(&text.english());
-        self.context.warn_asker(text);
-        self.result.has_reconnected = true;
-
-        let is_this = |now: &Peer| now.name == peer.name;
-        let is_connected = |now: &Replica| now.connected_peers().any(is_this);
-        let is_over = |now: &Replica| is_connected(now) && !is_resyncing(now);
-        let after = reconnect(system, name, &peer.name, far)
-            .and_then(|()| wait_until(system, drbd, name, is_over));
-        let why = match after {
-            Ok(replica) if is_connected(&replica) => return Ok(()),
-            Ok(_) => msg!("DRBD {} has not connected.", name),
-            Err(why) => why,
-        };
-        let see = Advice::See("dmesg | grep drbd".to_string());
-        Err(Note::new(why, [see]))
-    }
+    let see = Advice::See("dmesg | grep drbd".to_string());
+    Err(Note::new(why, [see]))
 }
