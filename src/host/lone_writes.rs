@@ -4,7 +4,7 @@
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{DrbdVersion, Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
-use crate::core::replication::lone_writes::{hosts_at_risk, peers_to_leave};
+use crate::core::replication::lone_writes::{links_at_risk, peers_to_leave};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
@@ -13,15 +13,17 @@ use crate::drbd::{PeerConnection, get_gi, major_version};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::record::{Record, Rules};
+use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::system::System;
 use std::collections::BTreeMap;
 
-/// When each host has last failed to answer the request.
+/// When each host has last been silent on the request.
 const UNANSWERED: Record<BTreeMap<HostName, Moment>> =
     Record::new("/run/xen-migrate/unanswered-checks.json", Rules::CACHE);
 
-/// So long it is not asked again, or each disk of each guest would wait for it.
+/// So long it is not asked again, or each disk of each guest would wait for a dead host. That does
+/// not hold for a StandAlone link, which is the sign of a split brain.
 const PAUSE_SECONDS: u64 = 60;
 
 /// For the boot and the timer: protects all replicas here.
@@ -99,13 +101,17 @@ pub(crate) fn before_demotion<'a>(
 ) {
     let mut at_risk = BTreeMap::<HostName, Vec<ResourceName>>::new();
     for (replica, configured) in replicas {
-        for host in hosts_at_risk(replica, configured) {
-            let names = at_risk.entry(host).or_default();
-            names.push(replica.resource.clone());
+        for link in links_at_risk(replica, configured) {
+            for host in &link.hosts {
+                if link.is_standalone() || !was_just_silent(system, host) {
+                    let names = at_risk.entry(host.clone()).or_default();
+                    names.push(replica.resource.clone());
+                }
+            }
         }
     }
     for (host, names) in at_risk {
-        system.log_error(ask_unless_absent(system, &host, &names));
+        system.log_error(ask(system, &host, &names));
     }
 }
 
@@ -127,22 +133,19 @@ pub(crate) fn before_end_of_host(system: &dyn System) {
     }
 }
 
-fn ask_unless_absent(
-    system: &dyn System,
-    host: &HostName,
-    names: &[ResourceName],
-) -> Result<(), Message> {
-    let now = || Moment::from(system.now());
+fn was_just_silent(system: &dyn System, host: &HostName) -> bool {
     let last = UNANSWERED.known_entries(system).remove(host);
-    if last.is_some_and(|last| now().0.abs_diff(last.0) < PAUSE_SECONDS) {
-        return Ok(());
-    }
+    last.is_some_and(|last| Moment::from(system.now()).0.abs_diff(last.0) < PAUSE_SECONDS)
+}
+
+fn ask(system: &dyn System, host: &HostName, names: &[ResourceName]) -> Result<(), Message> {
     let peer = RemoteHost::new(system, &hostname::host(system)?, host);
     let Err(error) = peer.protect_lone_writes(names) else {
         return Ok(());
     };
-    if error.fault != PeerFault::Refused {
-        UNANSWERED.update(system, |all| all.extend([(host.clone(), now())]))?;
+    if let PeerFault::Unreachable(SshFailure::Unreachable) | PeerFault::Lost = error.fault {
+        let now = Moment::from(system.now());
+        UNANSWERED.update(system, |all| all.extend([(host.clone(), now)]))?;
     }
     Err(error.message())
 }

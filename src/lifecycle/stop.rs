@@ -12,7 +12,7 @@ use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
-use crate::core::replication::lone_writes::peers_to_leave;
+use crate::core::replication::lone_writes::{peers_to_leave, unseen_host_at_risk};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::{DiskKind, why_unmanaged};
@@ -129,8 +129,8 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     Ok(Exit::Done)
 }
 
-/// Refuses if a host shows writes that DRBD would overwrite after the shutdown, and does not protect
-/// them, as with an older release.
+/// Refuses if DRBD would overwrite writes after the shutdown, and their host does not protect them,
+/// because it is unreachable or has an older release.
 fn check_no_writes_get_lost(
     context: Context<'_>,
     fleet: &Fleet,
@@ -139,6 +139,14 @@ fn check_no_writes_get_lost(
     for on in &domu.hosts {
         for resource in on.snapshot.iter().flat_map(|it| &it.replicas) {
             let (replica, name) = (&resource.replica, &resource.replica.resource);
+            let refusal = |host: &HostName| {
+                let why = msg!("DRBD would overwrite what only {} has of {}", host, name);
+                let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
+                refused(domu, why, disconnect.on(host))
+            };
+            if let Some(host) = unseen_host_at_risk(fleet, domu, resource) {
+                return Err(refusal(&host));
+            }
             let generation = replica.data_generation.as_ref();
             let has_gone_on = generation.is_none_or(|it| !it.bitmap_uuids.is_empty());
             if peers_to_leave(replica, &resource.configured, None, |_| has_gone_on).is_empty() {
@@ -153,9 +161,7 @@ fn check_no_writes_get_lost(
                 peer.protect_lone_writes(names).is_ok()
             };
             if !is_protected {
-                let why = msg!("DRBD would overwrite what only {} has of {}", on.host, name);
-                let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
-                return Err(refused(domu, why, disconnect.on(on.host)));
+                return Err(refusal(on.host));
             }
         }
     }

@@ -10,10 +10,12 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::fleet::{Domu, Fleet};
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::words::names::HostName;
 
 /// With a quorum, DRBD ends every split brain by itself, and the operator has chosen that.
-fn is_guarded(configured: &ResourceConfig) -> bool {
+pub(crate) fn is_guarded(configured: &ResourceConfig) -> bool {
     configured.has_three_disks() && !configured.quorum
 }
 
@@ -32,7 +34,9 @@ pub(crate) fn peers_to_leave<'a>(
         return Vec::new();
     }
     let mut lacking = links(replica, Some(configured));
-    lacking.retain(|link| !link.is_diskless && link.peer.is_some_and(|p| p.out_of_sync_kib() > 0));
+    // A connected peer can clear the marks towards it, when it has got those blocks from another.
+    let has_marks = |link: &DrbdLink<'_>| link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
+    lacking.retain(|link| !link.is_diskless && (link.is_connected() || has_marks(link)));
     // A peer that gets a resync from here is not UpToDate.
     let has_joined = |link: &DrbdLink<'_>| link.is_up_to_date() && !replica.is_up_to_date();
     let is_rival = |link: &DrbdLink<'_>| rival.is_some_and(|host| link.leads_to(host));
@@ -51,8 +55,11 @@ pub(crate) fn peers_to_leave<'a>(
     lacking.iter().filter_map(|link| link.peer).collect()
 }
 
-/// The hosts whose writes a neighbor of this Primary could overwrite after its demotion.
-pub(crate) fn hosts_at_risk(replica: &Replica, configured: &ResourceConfig) -> Vec<HostName> {
+/// The links to hosts whose writes a neighbor of this Primary could overwrite after its demotion.
+pub(crate) fn links_at_risk<'a>(
+    replica: &'a Replica,
+    configured: &ResourceConfig,
+) -> Vec<DrbdLink<'a>> {
     // After a live migration, the neighbors still have a Primary.
     if !is_guarded(configured) || replica.role != Role::Primary || replica.peer_is_primary() {
         return Vec::new();
@@ -63,5 +70,28 @@ pub(crate) fn hosts_at_risk(replica: &Replica, configured: &ResourceConfig) -> V
         return Vec::new();
     }
     with_disk.retain(|link| !link.is_connected());
-    with_disk.into_iter().flat_map(|link| link.hosts).collect()
+    with_disk
+}
+
+/// A host that cannot be asked, and that seems to have a split brain with the Primary, while
+/// another replica is connected to it.
+pub(crate) fn unseen_host_at_risk(
+    fleet: &Fleet,
+    domu: &Domu<'_>,
+    primary: &ResourceSnapshot,
+) -> Option<HostName> {
+    let name = &primary.replica.resource;
+    let is_joined = |host: &HostName| {
+        let replicas = domu
+            .hosts
+            .iter()
+            .filter_map(|on| on.snapshot?.replica(name));
+        replicas
+            .flat_map(|it| it.links())
+            .any(|link| link.is_connected() && link.leads_to(host))
+    };
+    let mut split = links_at_risk(&primary.replica, &primary.configured);
+    split.retain(DrbdLink::is_standalone);
+    let mut hosts = split.into_iter().flat_map(|link| link.hosts);
+    hosts.find(|host| !fleet.has_answered(host) && is_joined(host))
 }

@@ -103,7 +103,9 @@ impl SplitRepair<'_> {
         let (mut chosen, mut plans, mut exits) = (Vec::new(), Vec::new(), Vec::new());
         for domu in domus {
             match self.plan(domu, &self.inspect(domu)?) {
-                Ok(plan) if plan.steps.is_empty() && plan.last_steps.is_empty() => {}
+                Ok(plan) if plan.steps.is_empty() && plan.last_steps.is_empty() => {
+                    context.warn(keep::describe_no_choice(&domu.name));
+                }
                 Ok(plan) => {
                     chosen.push(domu);
                     plans.push(plan);

@@ -11,7 +11,7 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use std::collections::BTreeSet;
 
@@ -255,14 +255,17 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
     if let Some(name) = without_own_data.first() {
         let loss = describe_loss(&keeper.host, name);
         let mut discards = plan.discards.iter();
-        if discards.all(|it| without_own_data.contains(&&it.resource)) {
-            return Err(Note::new(loss, [Advice::recover(&keeper.domu)]));
-        }
+        let are_all_equal = discards.all(|it| without_own_data.contains(&&it.resource));
         // Equal disks do not show who has overwritten whom. A failover has noted whom it has left.
         let mut abandoned = ends.iter().flat_map(DomuSnapshot::abandoned_data);
         if abandoned.any(|it| it.host.same_host(&keeper.host)) {
+            if are_all_equal {
+                return Err(Note::new(loss, [Advice::recover(&keeper.domu)]));
+            }
             plan.warnings.push(msg!("WARNING: {}", loss.clone()));
             plan.loss = Some(loss);
+        } else if are_all_equal {
+            plan.warnings.push(describe_no_choice(&keeper.domu));
         }
     }
     if plan.discards.is_empty() {
@@ -300,6 +303,13 @@ pub(crate) fn describe_loss(keeper: &HostName, name: &ResourceName) -> Message {
         "{} has no data of its own in DRBD {}. Any writes that only it had are gone.",
         keeper,
         name
+    )
+}
+
+pub(crate) fn describe_no_choice(domu: &DomuName) -> Message {
+    msg!(
+        "{} has no split brain. If it had one, nothing shows whose data was kept.",
+        domu
     )
 }
 

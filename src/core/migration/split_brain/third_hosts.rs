@@ -17,6 +17,7 @@ use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
+use crate::core::replication::lone_writes::is_guarded;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -121,7 +122,17 @@ impl<'a> ReplicaWithThirds<'a> {
     /// keeps the option, and DRBD does not connect while it has it.
     fn advice_to_connect(&self) -> Vec<Advice> {
         let adjust = Advice::Fix(format!("drbdadm adjust {}", self.name()));
-        let mut advice = self.on_each_third(&adjust);
+        let mut advice = Vec::new();
+        if self.has_gone_on_with_neighbor() {
+            // `adjust` would join a third to that neighbor, which may then overwrite it. DRBD
+            // refuses `connect` unless the link is StandAlone.
+            for verb in ["disconnect", "connect"] {
+                let command = format!("drbdadm {verb} {}:{}", self.name(), self.host);
+                advice.extend(self.on_each_third(&Advice::Fix(command)));
+            }
+        } else {
+            advice = self.on_each_third(&adjust);
+        }
         if self.resource.has_changed_options() {
             // This replica may have kept such an option too.
             advice.push(adjust.on(self.host));
@@ -195,9 +206,7 @@ impl<'a> ReplicaWithThirds<'a> {
     /// Offers the choice of the side to keep. That is done only if this replica is
     /// connected to no host, and has changes that a third host lacks.
     fn advice_to_choose(&self, domus: &str) -> Vec<Advice> {
-        let mut volumes = self.thirds.iter().flat_map(|third| &third.volumes);
-        let has_changes = volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0));
-        if !self.is_alone() || !has_changes {
+        if !self.is_alone() || !self.has_changes() {
             return Vec::new();
         }
         let decide = msg!("If it is StandAlone again, decide whose changes to discard for good.");
@@ -241,6 +250,16 @@ impl<'a> ReplicaWithThirds<'a> {
     /// Whether this replica is connected to no host at all.
     fn is_alone(&self) -> bool {
         !self.resource.links().iter().any(DrbdLink::is_connected)
+    }
+
+    /// Whether this replica has changes that a third host lacks.
+    fn has_changes(&self) -> bool {
+        self.thirds.iter().any(|third| third.out_of_sync_kib() > 0)
+    }
+
+    /// See [`crate::core::replication::lone_writes`].
+    fn has_gone_on_with_neighbor(&self) -> bool {
+        is_guarded(&self.resource.configured) && !self.is_alone() && self.has_changes()
     }
 
     fn is_secondary(&self) -> bool {
