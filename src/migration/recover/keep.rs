@@ -327,7 +327,8 @@ impl SplitRepair<'_> {
         let until = self.context.system.clock() + limit;
         loop {
             let ends = self.inspect(domu)?;
-            let replicas = Vec::from_iter(ends[0].all_replicas().map(|it| &it.replica));
+            let resources = ends.iter().flat_map(DomuSnapshot::all_replicas);
+            let replicas = Vec::from_iter(resources.map(|it| &it.replica));
             if is_done(&ends)
                 || self.context.system.clock() >= until
                 || stuck::end(self.context, &ends[0].host, &domu.name, replicas).is_any_left
