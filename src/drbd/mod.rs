@@ -78,6 +78,11 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
     }
 }
 
+/// Like [`major_version`], but runs no program. `None` also if it cannot be read.
+pub(crate) fn loaded_version(system: &dyn System) -> Option<DrbdVersion> {
+    proc_drbd::version_of_module(&proc_drbd(system).ok()??)
+}
+
 /// The progress of a resync in whole percent, of the volume that is least complete.
 pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Option<u8> {
     // `drbdsetup status` exists since 8.4.6. It prints `done:14.07` for each volume in a resync.

@@ -9,7 +9,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
-use crate::drbd::{PeerConnection, get_gi, major_version};
+use crate::drbd::{PeerConnection, get_gi, loaded_version};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::record::{Record, Rules};
@@ -123,7 +123,7 @@ pub(crate) fn before_end_of_guest(system: &dyn System, here: &DomuSnapshot) {
 
 /// The same for all resources of this host.
 pub(crate) fn before_end_of_host(system: &dyn System) {
-    if let Ok(Some(DrbdVersion::V9)) = major_version(system)
+    if loaded_version(system) == Some(DrbdVersion::V9)
         && let Ok(us) = hostname::host(system)
     {
         let here = drbd_state(system, &us);
