@@ -136,6 +136,7 @@ fn check_no_writes_get_lost(
     fleet: &Fleet,
     domu: &Domu<'_>,
 ) -> Result<(), Failure> {
+    let ends = Vec::from_iter(domu.hosts.iter().filter_map(|on| on.snapshot));
     for on in &domu.hosts {
         for resource in on.snapshot.iter().flat_map(|it| &it.replicas) {
             let (replica, name) = (&resource.replica, &resource.replica.resource);
@@ -144,7 +145,7 @@ fn check_no_writes_get_lost(
                 let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
                 refused(domu, why, disconnect.on(host))
             };
-            if let Some(host) = unseen_host_at_risk(fleet, domu, resource) {
+            if let Some(host) = unseen_host_at_risk(resource, &ends, |it| fleet.has_answered(it)) {
                 return Err(refusal(&host));
             }
             let generation = replica.data_generation.as_ref();

@@ -10,8 +10,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::fleet::{Domu, Fleet};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::names::HostName;
 
 /// With a quorum, DRBD ends every split brain by itself, and the operator has chosen that.
@@ -31,6 +30,10 @@ pub(crate) fn peers_to_leave<'a>(
     has_bitmap_uuid: impl Fn(&Peer) -> bool,
 ) -> Vec<&'a Peer> {
     if !is_guarded(configured) || replica.role != Role::Secondary || replica.is_resync_target() {
+        return Vec::new();
+    }
+    // A disk that has failed gets no resync.
+    if replica.volumes.iter().any(|it| it.disk.is_lost()) {
         return Vec::new();
     }
     let mut lacking = links(replica, Some(configured));
@@ -76,22 +79,19 @@ pub(crate) fn links_at_risk<'a>(
 /// A host that cannot be asked, and that seems to have a split brain with the Primary, while
 /// another replica is connected to it.
 pub(crate) fn unseen_host_at_risk(
-    fleet: &Fleet,
-    domu: &Domu<'_>,
     primary: &ResourceSnapshot,
+    ends: &[&DomuSnapshot],
+    has_answered: impl Fn(&HostName) -> bool,
 ) -> Option<HostName> {
     let name = &primary.replica.resource;
     let is_joined = |host: &HostName| {
-        let replicas = domu
-            .hosts
-            .iter()
-            .filter_map(|on| on.snapshot?.replica(name));
-        replicas
+        ends.iter()
+            .filter_map(|end| end.replica(name))
             .flat_map(|it| it.links())
             .any(|link| link.is_connected() && link.leads_to(host))
     };
     let mut split = links_at_risk(&primary.replica, &primary.configured);
     split.retain(DrbdLink::is_standalone);
     let mut hosts = split.into_iter().flat_map(|link| link.hosts);
-    hosts.find(|host| !fleet.has_answered(host) && is_joined(host))
+    hosts.find(|host| !has_answered(host) && is_joined(host))
 }
