@@ -107,6 +107,7 @@ pub(crate) fn resize_now(
     if primary.is_none() && f.host(host).drbd != DrbdVersion::V9 {
         return Printed::fail(10, "Failure: (131) Need one Primary node to resize.\n");
     }
+    let primary = primary.filter(|it| !f.is_client(it, name));
     let source = primary.map_or(host, String::as_str);
     let bytes = f.possible_bytes(host, name).min(limit.unwrap_or(u64::MAX));
     let before = std::mem::replace(&mut f.resource_mut(name).expect("a resource").bytes, bytes);
