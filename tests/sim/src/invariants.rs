@@ -2,7 +2,7 @@
 
 use crate::model::domu_config::resource_behind;
 use crate::model::sync::Comparison;
-use crate::model::{Fleet, Millis};
+use crate::model::{Fleet, Millis, Replica, Resource};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use xen_drbd::core::drbd::Role;
@@ -143,7 +143,9 @@ impl Fleet {
             for (host, replica) in &resource.on {
                 for peer in replica.peers.keys().filter(|p| host < *p) {
                     let differs = resource.on.get(peer).is_some_and(|it| {
-                        it.current != replica.current && !it.is_entangled_with(replica)
+                        it.current != replica.current
+                            && !it.is_entangled_with(replica)
+                            && !are_catching_up(resource, replica, it)
                     });
                     if differs && self.compare(&resource.name, host, peer) == Comparison::SplitBrain
                     {
@@ -160,4 +162,12 @@ impl Fleet {
             );
         }
     }
+}
+
+/// The targets of two resyncs get the new writes before the old ones, so each may lack some that the
+/// other has. They have not parted if one disk has the writes of both.
+fn are_catching_up(resource: &Resource, first: &Replica, second: &Replica) -> bool {
+    let has_both =
+        |it: &Replica| it.writes.includes(&first.writes) && it.writes.includes(&second.writes);
+    first.is_inconsistent() && second.is_inconsistent() && resource.on.values().any(has_both)
 }
