@@ -288,6 +288,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         other_paths: vec![],
     };
     Inventory {
+        left_behind: Default::default(),
         listed_domus: None,
         lost_replicas: Default::default(),
         last_primaries: Default::default(),

@@ -155,6 +155,9 @@ pub struct FailoverPart {
     /// Start exactly these domUs, in this order
     #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "host")]
     pub share: Vec<DomuName>,
+    /// Start this one of them even on old data
+    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "share", conflicts_with_all = ["unattended", "failed_disks"])]
+    pub old_data_of: Vec<DomuName>,
     /// Start nothing, and save that the hosts are dead
     #[arg(long, hide = true, requires = "host", conflicts_with = "share")]
     pub only_declare: bool,

@@ -61,11 +61,9 @@
 //!   last generation that a disk had in common with a peer (`BitmapUuids`).
 //! * A disk is **ahead** of an absent host if it has begun a generation without it. That does not
 //!   make it the newest: in a split brain both sides are ahead (`is_ahead_of_absent_peers`).
-//! * **abandoned data**: the generation that a failover has left behind on the dead host
-//!   (`AbandonedData`). **old data**: abandoned data that a disk of the domU holds again, although
-//!   DRBD may call it UpToDate (`old_data_of_domu`).
-//! * **outlived disk**: a peer's disk that has failed while the guest ran on here. The record shows
-//!   a later start that the newest data is here (`OutlivedDisk`).
+//! * A generation is **left behind** when a replica goes on from it without another (`LeftBehind`).
+//!   **old data**: a disk has such a generation, although DRBD may call it UpToDate.
+//! * **outlived disk**: a peer's disk that has failed while the guest ran on without it.
 //!
 //! # Migrations
 //!
@@ -125,7 +123,7 @@
 //!   **refusal**: nothing was changed. **failure**: something may have been changed.
 //! * **note** has two meanings. A `Note` is a printed remark with advice, and `StoredNote` its form
 //!   in a file or an answer. Otherwise it is a record that a host keeps, such as the stop mark, the
-//!   takeover and the abandoned data in `DomuNotes`.
+//!   takeover in `DomuNotes`.
 
 pub mod action;
 pub mod autostart;

@@ -207,10 +207,8 @@ pub(super) fn check_start(
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
         ..disks_without(drbd, resources, &plan.dead_hosts)
     };
-    // The consent to old data is for the domUs whose disks show it, because those were named.
-    let mut replicas = resources.iter().filter_map(|it| drbd.kernel_replica(it));
-    let is_old_data_accepted = plan.permit.cause() == StartCause::Failover
-        || (job.accepts_old_data && replicas.any(|it| !it.may_be_newest()));
+    let is_old_data_accepted =
+        plan.permit.cause() == StartCause::Failover || job.consent.covers(&snapshot.domu);
     match ask(
         system,
         &snapshot.host,

@@ -6,7 +6,6 @@
 //! So the disks are sorted into two sets. A *covered* disk is saved with its UUIDs.
 //! An *uncovered* one is only named to the operator, and its domU goes on waiting for the host.
 
-use super::abandoned;
 use super::cluster_checks::{self, ClusterVerdict};
 use super::job::Job;
 use crate::core::domu_config::BOOT_FOLDER;
@@ -14,12 +13,14 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::failover::Declaration;
 use crate::core::start::StartCause;
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::host::context::Context;
+use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
@@ -84,7 +85,7 @@ pub(super) fn save_declaration(
             overruled_record: None,
         };
         dead.overruled_record = remembered_fleet::read(system).serial_if_mutual(&dead, us);
-        abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
+        note_left_behind(context, &dead, declaration);
         let is_in_cluster =
             declaration.is_unattended || cluster_status::our_config(system).is_some();
         if let Err(why) = dead_hosts::add(system, dead, is_in_cluster) {
@@ -97,6 +98,23 @@ pub(super) fn save_declaration(
         context.warn(text);
     }
     exit
+}
+
+/// Notes which generation of each covered disk stays behind on the dead host.
+fn note_left_behind(context: Context<'_>, dead: &DeadHost, declaration: &Declaration) {
+    for (resource, domu) in &declaration.disk_owners {
+        let Some(uuids) = dead.disks.get(resource) else {
+            continue;
+        };
+        let left = OldGeneration {
+            resource: resource.clone(),
+            host: dead.host.clone(),
+            uuids: uuids.clone(),
+        };
+        if let Err(why) = own_notes::note_failover(context.system, domu, left) {
+            context.warn(msg!("Warning: {}", why));
+        }
+    }
 }
 
 /// For a host whose toolstack does not answer. A disk that is Primary here, and cannot have been so

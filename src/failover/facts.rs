@@ -10,6 +10,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::DiskDoubt;
+use crate::core::storage::all_resources_of;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::CommandResult;
@@ -18,7 +19,6 @@ use crate::failover::job::Job;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
-use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
@@ -59,16 +59,13 @@ impl CheckedFailover<'_> {
         !self.plan.dead_peer_resources.is_empty()
     }
 
-    /// Finds the disks that have old data, by the notes here and on the hosts that have answered.
-    pub(super) fn old_data_doubts(&self, system: &dyn System) -> Vec<DiskDoubt> {
+    /// The doubts because other hosts have lost what would tell of old data.
+    pub(super) fn lost_notes(&self) -> Vec<DiskDoubt> {
         let in_fleet = self.domu_in_fleet();
-        let peer_snapshots: Vec<_> = in_fleet
-            .on_other_answering_hosts()
-            .iter()
-            .filter_map(|there| there.snapshot)
-            .collect();
-        let host_state = &self.gate.host_state;
-        disk_doubts::old_data_doubts(system, host_state, self.planned_start(), &peer_snapshots)
+        let others = in_fleet.on_other_answering_hosts().iter();
+        Vec::from_iter(DiskDoubt::by_lost_notes(
+            others.filter_map(|it| it.snapshot),
+        ))
     }
 }
 
@@ -84,14 +81,28 @@ pub(super) fn check_failover<'a>(
     // `--trust-quorum` is an option of `xen-drbd-auto start` only.
     let wanted = WantedStart::new(planned, job.start_cause());
     // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
-    // That is skipped here, because `ask_hosts_and_plan` tries them anyway.
+    // That is skipped here, because `ask_hosts` tries them anyway.
     let inquiry = &mut StartInquiry::new(system, host_state)
         .with_silent_hosts(&job.silent)
         .skipping_absent_hosts(host_state, planned);
     let boot_state = autostart_files::boot_state(system, context.console);
-    let gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
+    let mut gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let (plan, fleet) = ask_hosts_and_plan(context, &gate, &snapshot, job)?;
+    let fleet = ask_hosts(context, &gate, &snapshot, job)?;
+    // The answers may have told of old data, which the gate has to judge.
+    let known = gate.host_state.left_behind(system);
+    let resources = all_resources_of(&planned.disks).into_iter();
+    let mut differ = resources.map(|it| {
+        (
+            known.old_generations(it),
+            fleet.here.left_behind.old_generations(it),
+        )
+    });
+    if differ.any(|(before, now)| before != now) {
+        let host_state = host_state.to_cache().inspect(system)?;
+        gate = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
+    }
+    let (plan, fleet) = make_plan(context, &gate, fleet, job)?;
     let warning = cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &plan)
         .map_err(|note| FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead))?;
     Ok(CheckedFailover {
@@ -106,12 +117,11 @@ pub(super) fn check_failover<'a>(
 /// The facts for a failover that this host knows without asking another one.
 pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job) -> LocalFacts {
     let disks = gate.wanted.own_resources();
-    // A disk that is only Consistent still has the newest data if it is ahead of all absent hosts,
-    // and those are declared dead. Pacemaker has its own rules for absent hosts, and ignores that.
+    // Pacemaker has its own rules for absent hosts, and goes by DRBD's word.
     let mut consistent_but_newest_disks = Vec::new();
     if !gate.wanted.cause.is_for_cluster() && !job.is_unattended() {
         for name in &disks {
-            if gate.host_state.drbd.is_consistent_but_newest(system, name) {
+            if gate.host_state.is_newest_despite_drbd(system, name) {
                 consistent_but_newest_disks.push(name.clone());
             }
         }
@@ -119,22 +129,20 @@ pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job)
     LocalFacts {
         disks,
         consistent_but_newest_disks,
-        accepts_old_data: job.accepts_old_data,
+        accepts_old_data: job.consent.covers(&gate.wanted.planned.domu),
         permit: gate.permit.clone(),
     }
 }
 
-/// Asks the other hosts about the domU, and decides on its failover. Returns the plan, and the
-/// answers on which it is based.
-fn ask_hosts_and_plan(
+/// Decides on the failover. Returns the plan, and the answers on which it is based.
+fn make_plan(
     context: Context<'_>,
     gate: &StartCheck<'_>,
-    snapshot: &DomuSnapshot,
+    mut fleet: Fleet,
     job: &Job,
 ) -> CommandResult<(FailoverPlan, Fleet)> {
     let local = local_facts(context.system, gate, job);
-    let name = &snapshot.domu;
-    let mut fleet = ask_hosts(context, gate, snapshot, &local, job)?;
+    let name = &gate.wanted.planned.domu;
     fleet.take_for_probed(&job.silent);
     add_blank_hosts_left_behind(context.system, gate, &mut fleet);
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
@@ -208,10 +216,9 @@ fn ask_hosts(
     context: Context<'_>,
     gate: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
-    local: &LocalFacts,
     job: &Job,
 ) -> CommandResult<Fleet> {
-    let mut resources = local.disks.clone();
+    let mut resources = gate.wanted.own_resources();
     for resource in &snapshot.shared_replicas {
         resources.push(resource.replica.resource.clone());
     }

@@ -4,7 +4,7 @@
 use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::{Consent, HostAnswer};
 use crate::core::start::StartCause;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::REASON_PLACEHOLDER;
@@ -29,7 +29,7 @@ pub(crate) struct Job {
     /// No question is asked.
     pub is_confirmed: bool,
     pub is_dry_run: bool,
-    pub accepts_old_data: bool,
+    pub consent: Consent,
     /// These hosts have just denied the key, and sshd punishes more attempts.
     pub denied_by: Vec<HostName>,
     /// The cluster has lost these hosts, and the one probe of this failover has found them silent.
@@ -137,7 +137,11 @@ impl Job {
             except: args.except.clone(),
             is_confirmed: args.yes,
             is_dry_run: args.dry_run,
-            accepts_old_data: args.accept_old_data,
+            consent: if args.accept_old_data {
+                Consent::All
+            } else {
+                Consent::Named(args.part.old_data_of.clone())
+            },
             denied_by: args.denied_by.clone(),
             silent: args.silent.clone(),
             verbosity: args.verbosity,
@@ -159,7 +163,7 @@ impl Job {
             except: Vec::new(),
             is_confirmed: true,
             is_dry_run: false,
-            accepts_old_data: false,
+            consent: Consent::NONE,
             denied_by: Vec::new(),
             silent: Vec::new(),
             verbosity: Verbosity {
@@ -185,6 +189,23 @@ impl Job {
             check_reason(&job.reason)?;
         }
         Ok(job)
+    }
+
+    /// The job after a yes to a question that has called these domUs old.
+    pub(super) fn with_consent_for(&self, domus: &[DomuName]) -> Job {
+        let mut job = self.clone();
+        job.consent.add(domus);
+        job
+    }
+
+    /// The domUs on old data that may be offered: all, if a person at a terminal is warned of each
+    /// before the question. `--yes` alone is not enough.
+    pub(super) fn possible_consent(&self, context: Context<'_>) -> &Consent {
+        if context.console.is_interactive() && !self.is_confirmed {
+            &Consent::All
+        } else {
+            &self.consent
+        }
     }
 
     /// The job of a process that does some of this one's work.
@@ -295,11 +316,18 @@ impl Job {
             words.push("--only-up-to-date".to_string());
             words.extend(after.iter().map(|domu| format!("--after={domu}")));
         }
+        let accepts_old_data =
+            self.consent == Consent::All || self.domu().is_some_and(|it| self.consent.covers(it));
         if let Work::Part { part, on } = &self.work {
             match part {
                 Part::Prepare => words.push("--only-prepare".to_string()),
                 Part::Share(domus) => {
-                    words.extend(domus.iter().map(|domu| format!("--share={domu}")))
+                    for domu in domus {
+                        words.push(format!("--share={domu}"));
+                        if !accepts_old_data && self.consent.covers(domu) {
+                            words.push(format!("--old-data-of={domu}"));
+                        }
+                    }
                 }
                 Part::Declare => words.push("--only-declare".to_string()),
             }
@@ -307,7 +335,7 @@ impl Job {
         }
         for (flag, is_set) in [
             ("--yes", self.is_confirmed),
-            ("--accept-old-data", self.accepts_old_data),
+            ("--accept-old-data", accepts_old_data),
             ("--failed-disks", self.voucher == Voucher::Nobody),
             ("--unattended", self.is_unattended()),
             ("--dry-run", self.is_dry_run),

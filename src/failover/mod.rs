@@ -7,7 +7,6 @@
 //!
 //! Every form takes a [`Job`], and adds to a [`FailoverResult`]. It fails only if it ends early.
 
-mod abandoned;
 mod by_lists;
 mod cluster_checks;
 mod declare;

@@ -5,6 +5,7 @@
 
 use super::{report, run_for_host, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
+use crate::core::fleet::Consent;
 use crate::core::fleet::Fleet;
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::core::stored::failover_result::DomuOutcome;
@@ -123,9 +124,8 @@ pub(super) fn run(
 
 /// Asks the one question. The job that is returned has the consent to old data, if that was asked.
 fn confirm(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<Job> {
-    let mut job = job.clone();
     if job.is_confirmed {
-        return Ok(job);
+        return Ok(job.clone());
     }
     let mut on_old_data = Vec::new();
     for domu in fleet.domus() {
@@ -133,7 +133,7 @@ fn confirm(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<Job>
             on_old_data.push(domu.name);
         }
     }
-    report::warn_of_old_data(context, &job, fleet, &on_old_data);
+    report::warn_of_old_data(context, job, fleet, &on_old_data);
     let hosts = join(&job.dead, ", ");
     context.confirm(&if on_old_data.is_empty() {
         msg!("Switch {} off, and start its domUs elsewhere? [y/N]", hosts)
@@ -143,8 +143,7 @@ fn confirm(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<Job>
             hosts
         )
     })?;
-    job.accepts_old_data |= !on_old_data.is_empty();
-    Ok(job)
+    Ok(job.with_consent_for(&on_old_data))
 }
 
 /// The options of the failover that follows. The one question has covered it.
@@ -222,7 +221,7 @@ fn check_domus_could_start(
             host
         ),
     };
-    if job.is_confirmed && !job.accepts_old_data && !job.is_dry_run {
+    if job.is_confirmed && job.consent != Consent::All && !job.is_dry_run {
         let advice = Advice::Do(msg!(
             "Nothing is switched off. To go on, leave out --yes, or add: --accept-old-data"
         ));

@@ -22,7 +22,7 @@ use crate::host::context::Context;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
-use crate::start::procedure::{StartResult, Starter};
+use crate::start::procedure::{StartCheck, StartResult, Starter};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
@@ -93,7 +93,8 @@ pub(super) fn start(
         };
         update_state_entry(session, entry, Action::WriteStateEntry(state_entry))?;
     }
-    let claim = starter.claim(check);
+    let permit = check.permit.map(|it| it.after_outdating(&plan.to_outdate));
+    let claim = starter.claim(StartCheck { permit, ..check });
     let was_forced = claim.is_ok() && checked.relies_on_dead_hosts();
     let result = match &mut queued {
         Some(queued) => starter.finish_in_turn(wanted, claim, queued),

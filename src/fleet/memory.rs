@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::core::drbd::links::resource_connected_to;
+use crate::core::drbd::links::{DrbdLink, resource_connected_to};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::notes::{StopMark, Takeover};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, add_host};
 use crate::core::words::xen::Domain;
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
@@ -70,6 +70,16 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     };
     let senders = host_state.received_lists(system).keys();
     let mut next: Vec<HostName> = senders.filter(|host| is_absent(host)).cloned().collect();
+    // A host with a disk may never have sent a list.
+    for replica in &drbd.replicas {
+        for host in drbd
+            .absent_links(&replica.resource)
+            .iter()
+            .filter_map(DrbdLink::host)
+        {
+            add_host(&mut next, host);
+        }
+    }
     let mut known = inventory::peers(host_state);
     known.push(us.clone());
     next.extend_from_slice(remembered.distant_members(us));

@@ -1,18 +1,19 @@
 //! Outdates replicas over ssh while DRBD's link is down, on both ends of that request.
 //! [`crate::core::drbd::outdating`] has the rules.
 
-use crate::core::drbd::Role;
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::outdating::{OutdateRequest, may_go_on_alone, needs_outdating};
+use crate::core::drbd::outdating::{OutdateKind, OutdateRequest, may_go_on_alone, needs_outdating};
+use crate::core::drbd::{Disk, Role};
 use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::Inventory;
+use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::act::services::{delete, exists, write};
+use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::outdated_data;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::record::{IfFull, Record, Rules};
 use crate::host::store::resyncs;
@@ -20,11 +21,15 @@ use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
 use std::collections::BTreeMap;
+use std::slice;
 use std::time::Duration;
 
-/// The file is empty, so a full disk still takes it.
-fn bid_path(name: &ResourceName) -> String {
-    format!("/var/lib/xen-migrate/bid-{name}")
+/// A bid is an empty file, which even a full disk may take. The second place is for when it does not.
+fn bid_paths(name: &ResourceName) -> [String; 2] {
+    [
+        format!("/var/lib/xen-migrate/bid-{name}"),
+        format!("/etc/xen/.unsaved-bid-{name}"),
+    ]
 }
 
 /// When the timer has last seen each replica here UpToDate beside another. It is only shown.
@@ -35,6 +40,38 @@ pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Recor
         ..Rules::CACHE
     },
 );
+
+/// The replicas here that a start has outdated, which has then written nothing. DRBD cannot take its
+/// mark back. This host would not hear of a start while it is off, so a reboot ends that.
+const UNWRITTEN: Record<Vec<OldGeneration>> = Record::new(
+    "/run/xen-migrate/unwritten.json",
+    Rules {
+        lock: Some("unwritten"),
+        if_full: IfFull::RemoveOld,
+        ..Rules::CACHE
+    },
+);
+
+/// Whether the replica has every write, although DRBD calls it Outdated.
+pub(crate) fn is_unwritten(disks: Disks<'_>, record: &LeftBehind, name: &ResourceName) -> bool {
+    let is_current = |own: &OldGeneration| {
+        let mut old = record.old_generations(name).into_iter();
+        disks.current(name).as_ref() == Some(own) && !old.any(|it| it.uuids.overlaps(&own.uuids))
+    };
+    let mut all = UNWRITTEN.known_entries(disks.system).into_iter();
+    all.any(|own| own.resource == *name && is_current(&own))
+}
+
+/// Forgets that of each replica that is not Outdated any more. The next mark may have another reason.
+pub(crate) fn forget_lifted_marks(system: &dyn System, here: &DrbdState) {
+    let is_marked = |own: &OldGeneration| {
+        let volumes = here.kernel_replica(&own.resource).map(|it| &it.volumes);
+        volumes.is_some_and(|all| all.iter().all(|it| it.disk == Disk::Outdated))
+    };
+    if !UNWRITTEN.known_entries(system).iter().all(is_marked) {
+        system.log_error(UNWRITTEN.update(system, |all| all.retain(is_marked)));
+    }
+}
 
 /// Held to make a bid and to answer a request, so that neither overlooks the other.
 fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
@@ -56,7 +93,8 @@ pub(crate) fn answer(
 ) -> Result<(), Message> {
     let _lock = lock(system)?;
     let names = Vec::from_iter(request.generations.keys().cloned());
-    let has_bid = names.iter().any(|name| exists(system, &bid_path(name)));
+    let mut bids = names.iter().flat_map(bid_paths);
+    let has_bid = bids.any(|path| exists(system, &path));
     let read = || {
         let mut here = drbd_state(system, us);
         let mut generations = here.generations(system, &names);
@@ -72,7 +110,18 @@ pub(crate) fn answer(
     };
     let before = read();
     let due = judge(&before)?;
-    let noted = outdated_data::note_own(system, us, &before, request);
+    let disks = before.disks(system, us);
+    if !UNWRITTEN.known_entries(system).is_empty() {
+        UNWRITTEN.update(system, |all| all.retain(|it| !names.contains(&it.resource)))?;
+    }
+    if request.kind == OutdateKind::Unwritten && due.is_empty() {
+        for own in names.iter().filter_map(|name| disks.current(name)) {
+            own_notes::take_back_outdated(system, &own)?;
+            UNWRITTEN.update(system, |all| all.push(own))?;
+        }
+        return Ok(());
+    }
+    let noted = disks.note_outdated(request);
     for file in &due {
         drbd::outdate(system, before.major_version, file)?;
         system.log(&format!(
@@ -87,18 +136,19 @@ pub(crate) fn answer(
     }
 }
 
-/// Has each absent host outdate its replicas of these resources, or confirm that it has. Before the
-/// promotion of a claim, equal replicas have to yield too, so that needs a bid.
+/// Has each of these hosts outdate its replica, or confirm that it has. Before the promotion of a
+/// claim, equal replicas have to yield too, so that needs a bid.
 pub(crate) fn outdate_for_claim(
     system: &dyn System,
     us: &HostName,
     before: &DrbdState,
-    names: &[ResourceName],
+    replicas: &[(ResourceName, HostName)],
     needs_bid: bool,
 ) -> Result<(), Message> {
-    if names.is_empty() {
+    if replicas.is_empty() {
         return Ok(());
     }
+    let names = &unique(replicas.iter().map(|(name, _)| name.clone()));
     let guard = lock(system)?;
     let here = before.clone().with_current_replicas(system);
     let generations = here.generations(system, names);
@@ -110,18 +160,49 @@ pub(crate) fn outdate_for_claim(
             return Err(msg!("the data of DRBD {} here may be old", name));
         }
     }
-    let has_bid = needs_bid
-        && names
+    let make_bid = |name| {
+        bid_paths(name)
             .iter()
-            .all(|it| write(system, &bid_path(it), b"").is_ok());
+            .any(|path| write(system, path, b"").is_ok())
+    };
+    let has_bid = needs_bid && names.iter().all(make_bid);
     drop(guard);
-    let links = names.iter().flat_map(|name| here.absent_links(name));
-    for host in unique(links.flat_map(|link| link.hosts)) {
+    let kind = if has_bid {
+        OutdateKind::Bid
+    } else {
+        OutdateKind::Older
+    };
+    for host in unique(replicas.iter().map(|(_, host)| host)) {
         let mut generations = generations.clone();
-        generations.retain(|name, _| here.is_cut_off_from(name, &host));
-        ask(system, us, &host, generations, has_bid)?;
+        generations.retain(|name, _| {
+            replicas.contains(&(name.clone(), host.clone())) && here.is_cut_off_from(name, host)
+        });
+        if !generations.is_empty() {
+            ask(system, us, host, generations, kind)?;
+        }
     }
     Ok(())
+}
+
+/// After the rollback of such a claim: tells each host whose replica still has every write, so that
+/// its failover needs no consent.
+pub(crate) fn tell_of_rollback(
+    system: &dyn System,
+    us: &HostName,
+    before: &DrbdState,
+    replicas: &[(ResourceName, HostName)],
+) {
+    for (name, host) in replicas {
+        let here = before.clone().with_current_replicas(system);
+        let Some(ours) = here.resource_without_options(name) else {
+            continue;
+        };
+        let is_idle = ours.replica.role == Role::Secondary && !ours.replica.peer_is_primary();
+        if is_idle && ours.replica.may_be_newest() && ours.kib_written_without(host) == Some(0) {
+            let generations = here.generations(system, slice::from_ref(name));
+            system.log_error(ask(system, us, host, generations, OutdateKind::Unwritten));
+        }
+    }
 }
 
 /// For the timer: outdates the replicas that have missed writes, on a host that has just answered.
@@ -149,7 +230,13 @@ pub(crate) fn outdate_older_replicas(
     for (name, generation) in here.generations(system, &names) {
         // A request fails as a whole, so each resource gets its own.
         if !generation.bitmap_uuids.is_empty()
-            && let Err(why) = ask(system, us, &there.host, [(name, generation)].into(), false)
+            && let Err(why) = ask(
+                system,
+                us,
+                &there.host,
+                [(name, generation)].into(),
+                OutdateKind::Older,
+            )
         {
             system.log(&why.english());
         }
@@ -161,12 +248,9 @@ fn ask(
     us: &HostName,
     host: &HostName,
     generations: BTreeMap<ResourceName, DataGeneration>,
-    has_bid: bool,
+    kind: OutdateKind,
 ) -> Result<(), Message> {
-    let request = OutdateRequest {
-        generations,
-        has_bid,
-    };
+    let request = OutdateRequest { generations, kind };
     let answer = RemoteHost::new(system, us, host).outdate_by_generation(request);
     answer.map_err(|why| msg!("cannot outdate the other replicas: {}", why.message()))
 }
@@ -183,9 +267,10 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
         if replica.is_up_to_date() && links.any(|link| link.is_up_to_date()) {
             all.insert(replica.resource.clone(), now);
         }
-        let bid = bid_path(&replica.resource);
-        if replica.is_connected() && exists(system, &bid) {
-            let _ = delete(system, &bid);
+        for bid in bid_paths(&replica.resource) {
+            if replica.is_connected() && exists(system, &bid) {
+                let _ = delete(system, &bid);
+            }
         }
     }
     let _ = LAST_REPLICATED.update(system, |saved| *saved = all);

@@ -2,28 +2,27 @@
 //!
 //! * A *stale mapping*: a logical volume on a shared resource is mapped here in another way than
 //!   LVM's metadata says, as after a change on the other host.
-//! * *Old data*: a failover abandons the data generation of the dead host, and keeps a note of it.
-//!   If the survivor's disk is replaced before that host returns, DRBD calls the old data UpToDate
-//!   again. Only the note shows that the writes since the failover are missing.
+//! * *Old data*: the disk has a generation that was [`left_behind`], whatever DRBD calls it.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
-use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
+use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host, unique};
-use crate::drbd::get_gi::ReadAhead;
-use crate::host::forks::may_fork_unnoticed;
-use crate::host::observe::generations;
+use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
+use crate::host::left_behind::own_notes::left_with;
+use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
+use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_WRITERS};
 use crate::host::store::{dead_hosts, domu_notes, growing_disks, remembered_fleet};
-use crate::host::{old_copies, outdated_data};
 use crate::msg;
 use crate::system::System;
 
@@ -55,86 +54,80 @@ pub(super) fn stale_mappings(
     found
 }
 
-/// Finds the disks that have old data, by the notes here and in the snapshots of the other hosts.
-/// Like [`old_data_doubt_of`], it removes a note here that is out of date.
-pub(crate) fn old_data_doubts(
-    system: &dyn System,
-    host_state: &HostState,
-    planned: &PlannedStart,
-    others: &[&DomuSnapshot],
-) -> Vec<DiskDoubt> {
-    let (drbd, domu) = (&host_state.drbd, &planned.domu);
-    let mut found = Vec::new();
-    for name in all_resources_of(&planned.disks) {
-        if let (Some(replica), Some(file)) =
-            (drbd.kernel_replica(name), drbd.configured_resource(name))
-        {
-            found.extend(old_data_doubt_of(
-                system,
-                &drbd.metadata,
-                domu,
-                replica,
-                file,
-                others,
-            ));
-        }
-    }
-    found
-}
-
-/// The doubt about one resource, if it has old data or its generation cannot be read. DRBD is asked
-/// for the generation only if a host has a note for the resource. This host removes its own note
-/// once all disks have newer data.
-pub(crate) fn old_data_doubt_of(
-    system: &dyn System,
-    metadata: &ReadAhead,
+/// The doubt about one resource, if it has old data by this `record`, or that cannot be ruled out.
+pub(crate) fn old_data_doubt(
+    disks: Disks<'_>,
+    record: &LeftBehind,
     domu: &DomuName,
-    replica: &Replica,
-    file: &ResourceConfig,
-    others: &[&DomuSnapshot],
+    name: &ResourceName,
 ) -> Option<DiskDoubt> {
+    let (system, (replica, file)) = (disks.system, disks.find(name)?);
     if let Some(doubt) = old_copies::doubt(system, replica, file) {
         return Some(doubt);
     }
-    let here = domu_notes::known(system, domu);
-    let elsewhere = others.iter().filter_map(|there| there.notes.as_ref());
-    let all_notes = [&here].into_iter().chain(elsewhere);
-    let mut noted = unique(all_notes.clone().flat_map(|it| it.abandoned.clone()));
-    for fork in all_notes.flat_map(|it| &it.forks) {
-        noted.extend(fork.abandoned_by(&noted));
+    if replica.may_be_newest()
+        && let Err(why) = left_behind::RECORD.read_whole(system)
+    {
+        return Some(DiskDoubt::MaybeOldCopy(why));
     }
-    let old = match generations::find_abandoned_data(system, metadata, replica, file, &noted) {
-        Ok(old) => old,
-        Err(why) => {
-            let why = Message::plain(why.to_string());
-            return Some(DiskDoubt::UnreadGeneration { why });
-        }
+    let why = match disks.old_data(record, name) {
+        Ok(Some(old)) => return Some(DiskDoubt::OldData(old)),
+        Ok(None) => domu_notes::why_incomplete(system, domu)?,
+        Err(why) => Message::plain(why.to_string()),
     };
-    let mut noted_here = here
-        .abandoned
-        .iter()
-        .chain(here.forks.iter().map(|it| &it.common));
-    let is_noted_here = noted_here.any(|note| note.resource == replica.resource);
-    // Only the notes of both hosts together tell of a fork.
-    let has_all_notes = !may_fork_unnoticed(file)
-        || others.iter().any(|there| {
-            there
-                .any_replica(&replica.resource)
-                .is_some_and(|it| it.replica.is_up_to_date())
-        });
-    let have_caught_up =
-        replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
-    if is_noted_here && old.is_none() && have_caught_up && has_all_notes {
-        domu_notes::forget_abandoned_data_of(system, domu, &replica.resource);
-    }
-    let doubt = old.cloned().map(DiskDoubt::OldData);
-    let doubt = doubt.or_else(|| outdated_data::doubt(system, metadata, replica, file, others));
-    let lost = others.iter().find_map(|it| it.objection_by_lost_notes());
-    let doubt = doubt.or(lost.map(DiskDoubt::LostNotes));
-    doubt.or_else(|| {
-        let why = domu_notes::why_incomplete(system, domu)?;
-        Some(DiskDoubt::UnreadGeneration { why })
+    Some(DiskDoubt::UnreadGeneration { why })
+}
+
+/// The doubt if a standby has a later config from this host than this host knows of.
+pub(super) fn newer_config(
+    system: &dyn System,
+    host_state: &HostState,
+    planned: &PlannedStart,
+    others: &[DomuSnapshot],
+) -> Option<DiskDoubt> {
+    others.iter().find_map(|there| {
+        let own = host_state.own_list(system).domus.get(&planned.domu);
+        let own = own.and_then(|it| it.config.as_ref());
+        DiskDoubt::by_config_of_standby(there, own, &planned.disks)
     })
+}
+
+/// The disks of peers that may have failed, and that the guest has outlived by this `record`.
+pub(super) fn outlived_disks(
+    disks: Disks<'_>,
+    record: &LeftBehind,
+    names: &[&ResourceName],
+    answers: &PeerAnswers,
+    may_ask: bool,
+) -> Vec<OldGeneration> {
+    let mut found = Vec::new();
+    for (replica, file) in names.iter().filter_map(|it| disks.find(it)) {
+        let name = &replica.resource;
+        let all_links = links(replica, Some(file));
+        let has_survivor = all_links.iter().any(DrbdLink::is_up_to_date);
+        for link in &all_links {
+            let mut noted = Vec::from_iter(record.entries_of(name).iter().map(|it| &it.data));
+            noted.retain(|it| link.leads_only_to(&it.host));
+            if noted.is_empty() || (link.is_connected() && !link.has_lost_its_disk()) {
+                continue;
+            }
+            let tells_its_record = |it: &DomuSnapshot| {
+                link.leads_only_to(&it.host) && it.capabilities().supports(Ability::NotesGoingOn)
+            };
+            // The preview has no answers. It assumes the best, so that the start goes on to ask.
+            let is_heard =
+                may_ask && (!answers.were_asked || answers.snapshots.iter().any(tells_its_record));
+            // A resync from a survivor rewrites the bitmap UUIDs here, but keeps what the host lacks.
+            let has_marks = link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
+            if !(is_heard && has_survivor && has_marks) {
+                let own = left_with(disks.system, disks.metadata, (replica, file), link);
+                noted.retain(|it| own.as_ref() == Some(it));
+            }
+            noted.retain(|it| record.has_outlived(disks.us, it, is_heard));
+            found.extend(noted.into_iter().cloned());
+        }
+    }
+    found
 }
 
 /// What only the hosts without an answer could rule out. Before any is asked, those are the hosts
@@ -167,15 +160,6 @@ pub(super) fn left_open_by_silent_hosts(
     let why = msg!("the record here of the hosts that may be running it is damaged");
     (is_record_lost && answers.were_asked && answers.snapshots.is_empty())
         .then_some(DiskDoubt::Unanswered(first, why))
-}
-
-/// Saves a note on this host for each of the doubts that is about old data.
-pub(crate) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
-    for doubt in doubts {
-        if let DiskDoubt::OldData(old) = doubt {
-            domu_notes::save_reported_abandoned_data(system, domu, old);
-        }
-    }
 }
 
 /// Finds the disks that may differ from the replica to which the guest has last written.

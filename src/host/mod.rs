@@ -5,20 +5,18 @@
 //! * `placement` saves where a domU belongs, and `peers` asks the other hosts.
 //! * `context` is what every command is given: the system, the console and the common options.
 //! * `start_facts` collects what the gate needs to know before a start. `disk_doubts`,
-//!   `local_disks`, `old_copies` and `outlived_disks` look at the disks of a domU that is to be
+//!   `left_behind`, `local_disks` and `old_copies` look at the disks of a domU that is to be
 //!   started.
 
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod cut_links;
 pub(crate) mod disk_doubts;
-pub(crate) mod forks;
+pub(crate) mod left_behind;
 pub(crate) mod local_disks;
 pub(crate) mod lone_writes;
 pub(crate) mod observe;
 pub(crate) mod old_copies;
-pub(crate) mod outdated_data;
-pub(crate) mod outlived_disks;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod start_facts;

@@ -7,16 +7,17 @@ use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{HostProblem, Inventory, UnfinishedDisk, unfinished_move};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, join};
 use crate::host::act::services::{exists, write};
+use crate::host::left_behind;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::store::declared::FORMER_REPLICAS;
-use crate::host::store::{disk_jobs, domu_notes, record};
+use crate::host::store::{disk_jobs, record};
 use crate::msg;
 use crate::system::System;
 
@@ -116,9 +117,9 @@ pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<F
     records
 }
 
-/// What failovers here have left behind on hosts that DRBD has not met since.
-pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> Vec<AbandonedData> {
-    let mut notes = domu_notes::all_abandoned_data(system);
+/// What failovers have left behind on hosts that DRBD has not met since.
+pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> Vec<OldGeneration> {
+    let mut notes = Vec::from_iter(left_behind::read(system).of_failovers().cloned());
     // A note outlasts the return of its host, but the bitmap's UUIDs do not.
     notes.retain(|note| {
         let name = &note.resource;

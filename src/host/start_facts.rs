@@ -2,8 +2,8 @@
 //! domU may start here.
 //!
 //! Collecting also drops what DRBD shows to be out of date: the declaration about a dead host that
-//! it has met again, and the note of old data that a failover has left behind. Except for a
-//! forecast, it also saves new notes, and ends this host's own fence.
+//! it has met again. Except for a forecast, it also saves what the answers tell of old data, notes
+//! forks, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::links::resource_connected_to;
@@ -20,9 +20,8 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, ResourceName, has_host};
 use crate::core::words::xen::Domain;
 use crate::host::disk_doubts;
-use crate::host::forks;
+use crate::host::left_behind::{older_releases, own_notes};
 use crate::host::observe::inspect::HostState;
-use crate::host::outlived_disks;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::{self, PlannedStart};
@@ -149,11 +148,30 @@ impl<'a> WantedStart<'a> {
         };
 
         // The doubts are what speaks against the disks, whatever DRBD says. One kind is a disk with
-        // old data, according to the notes here or on the other hosts.
+        // old data, according to the records here and on the other hosts.
+        let disks = drbd.disks(system, &host_state.host);
+        let told = answers.snapshots.iter();
+        let told = Vec::from_iter(told.map(|it| (&it.host, older_releases::in_snapshot(it))));
+        let mut record = host_state
+            .left_behind(system)
+            .about(|it| resources.contains(&it));
+        for (_, of_other) in &told {
+            record.merge(of_other);
+        }
+        let record = record.for_domu(domu, &shared_resources_of(&self.planned.disks));
         let mut doubts = Vec::new();
         if is_down_here {
             let other_hosts = Vec::from_iter(&answers.snapshots);
-            doubts = disk_doubts::old_data_doubts(system, host_state, self.planned, &other_hosts);
+            for name in &resources {
+                doubts.extend(disk_doubts::old_data_doubt(disks, &record, domu, name));
+            }
+            doubts.extend(DiskDoubt::by_lost_notes(answers.snapshots.iter()));
+            doubts.extend(disk_doubts::newer_config(
+                system,
+                host_state,
+                self.planned,
+                &answers.snapshots,
+            ));
             doubts.extend(disk_doubts::unverified_disks(
                 system,
                 host_state,
@@ -184,8 +202,7 @@ impl<'a> WantedStart<'a> {
             if is_down_here {
                 doubts.extend(self.end_fence_and_note_forks(system, host_state));
             }
-            // Of the doubts, this saves only those about old data.
-            disk_doubts::save_old_data_notes(system, domu, &doubts);
+            disks.learn(told);
         }
 
         let mut jobs = Vec::new();
@@ -207,10 +224,12 @@ impl<'a> WantedStart<'a> {
             configured: &host_state.drbd.conf.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
-            outlived_peer_disks: &outlived_disks::find(
-                system,
-                drbd,
+            outlived_peer_disks: &disk_doubts::outlived_disks(
+                disks,
+                &record,
                 &own_resources_of(&self.planned.disks),
+                answers,
+                self.cause.may_outdate_peers(),
             ),
             doubts: &doubts,
             local_disk_users: &local_disk_users,
@@ -235,9 +254,12 @@ impl<'a> WantedStart<'a> {
         let standbys = before_joining::connected_hosts(&host_state.drbd, &resources);
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
-            for name in resources {
-                forks::note(system, host_state, &self.planned.domu, name);
-            }
+            own_notes::note_forks(
+                system,
+                host_state,
+                &self.planned.domu,
+                &self.own_resources(),
+            );
         }
         peer.map(DiskDoubt::FenceMayStand)
     }

@@ -8,7 +8,7 @@ use crate::core::start::hotplug::may_restart;
 use crate::core::words::message::Message;
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
-use crate::host::outlived_disks;
+use crate::host::left_behind::own_notes;
 use crate::host::peers::roles;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
@@ -38,12 +38,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     // If a peer's disk has failed, a later start needs proof that the guest went on running here,
     // and so left the newest data here. A read by pygrub is no such proof.
     if backend.domid != DOM0_ID {
-        outlived_disks::record_failed_peer_disk(
-            system,
-            resource.drbd.major_version,
-            &resource.configured,
-            &resource.replica,
-        );
+        own_notes::note_failed_disks(system, &resource.replica, &resource.configured);
         // After a plain `xl create` or an upgrade, nothing else may have recorded who has written.
         if !resource.replica.peer_is_primary() {
             roles::note_own_writes_if_unknown(system, resource.name());

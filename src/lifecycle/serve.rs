@@ -14,7 +14,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
-use crate::host::outdated_data;
+use crate::host::left_behind::{older_releases, own_notes};
 use crate::host::placement;
 use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
@@ -108,7 +108,7 @@ fn act(
         // The steps of `stop`, `start`, `forget` and a failover.
         LifecycleRequest::Mark(mark) => {
             placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
-            outdated_data::settle_lost_notes(system, here);
+            older_releases::settle_lost_notes(system, here);
             Ok(())
         }
         LifecycleRequest::Stop(timeout) => {
@@ -130,7 +130,7 @@ fn act(
             placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
         LifecycleRequest::AcceptOldData => {
-            outdated_data::accept(system, &here.domu, |name| here.any_replica(name).is_some())
+            own_notes::forget(system, &here.domu, |name| here.any_replica(name).is_some())
         }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         // The steps of a cold move: the source shuts the domU down, the target starts it, and the

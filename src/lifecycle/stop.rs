@@ -12,7 +12,7 @@ use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
-use crate::core::replication::lone_writes::{peers_to_leave, unseen_host_at_risk};
+use crate::core::replication::lone_writes::{describe_risk, peers_to_leave, unseen_host_at_risk};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::{DiskKind, why_unmanaged};
@@ -141,9 +141,8 @@ fn check_no_writes_get_lost(
         for resource in on.snapshot.iter().flat_map(|it| &it.replicas) {
             let (replica, name) = (&resource.replica, &resource.replica.resource);
             let refusal = |host: &HostName| {
-                let why = msg!("DRBD would overwrite what only {} has of {}", host, name);
-                let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
-                refused(domu, why, disconnect.on(host))
+                let (why, disconnect) = describe_risk(host, name);
+                refused(domu, why, disconnect)
             };
             if let Some(host) = unseen_host_at_risk(resource, &ends, |it| fleet.has_answered(it)) {
                 return Err(refusal(&host));

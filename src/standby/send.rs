@@ -23,14 +23,14 @@ use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::words::xen::Toolstack;
+use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::cut_links;
-use crate::host::forks;
+use crate::host::left_behind::{self, Disks, older_releases, own_notes};
 use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::outdated_data;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
@@ -116,24 +116,33 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     let lock = domu_lists::lock_own(system)?;
     let host_state = inspect_host(context)?;
     peers::roles::note(system, &host_state);
-    forks::note_of_running_domus(system, &host_state);
+    own_notes::note_forks_of_running_domus(system, &host_state);
     if *cause == SyncCause::Timer {
         lone_writes::protect_all(system, &host_state.drbd);
         cut_links::note_connections(system, &host_state.drbd);
-        outdated_data::note_of_absent_hosts(system, &host_state.drbd);
+        let drbd = &host_state.drbd;
+        let disks = Disks {
+            metadata: &ReadAhead::of(&drbd.conf.resources, &drbd.replicas),
+            ..drbd.disks(system, &host_state.host)
+        };
+        disks.bring_record_up_to_date(drbd.read_errors.is_empty());
     }
-    // `xm` runs a config as a program, so none is sent or taken.
-    if host_state.toolstack == Toolstack::Xm {
-        return Ok(());
+    let mut sent = Ok(());
+    if sends_lists(&host_state) {
+        end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
+        sent = send_own_list(system, &host_state, &[], cause);
     }
-    end_starts_as_standby(system, |domu| host_state.has_moved_elsewhere(system, domu));
-    let sent = send_own_list(system, &host_state, &[], cause);
     // What follows may wait for silent hosts, which must hold up no command.
     drop(lock);
     if *cause == SyncCause::Timer {
         sync_with_lost_peers(system, &host_state)?;
     }
     sent
+}
+
+/// `xm` runs a config as a program, so none is sent or taken.
+fn sends_lists(host_state: &HostState) -> bool {
+    host_state.toolstack != Toolstack::Xm
 }
 
 /// Makes up for a broken link of DRBD: a host that answers all the same has the replicas outdated
@@ -147,13 +156,17 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
         return Ok(());
     }
     let drbd = before.drbd.clone().with_current_replicas(system);
+    let told = answers
+        .iter()
+        .map(|it| (&it.host, older_releases::in_inventory(it)));
+    drbd.disks(system, &before.host).learn(told);
     for there in &answers {
         cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
         lone_writes::protect_from(system, &drbd, there);
     }
     let _lock = domu_lists::lock_own(system)?;
     // A command has seen more meanwhile. Its list goes there with the next run.
-    if domu_lists::read_own(system).list != list {
+    if domu_lists::read_own(system).list != list || !sends_lists(before) {
         return Ok(());
     }
     let answered = Vec::from_iter(answers.into_iter().map(|there| there.host));
@@ -265,6 +278,7 @@ fn deliver(
     let now = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
     let moves = FORMER_REPLICAS.known_entries(system);
+    let record = left_behind::read(system);
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
@@ -273,6 +287,10 @@ fn deliver(
             !is_half_moved(host_state, &moves, host, listed) && !has_one_copy(host_state, listed)
         });
         transfer.fleet = fleet.clone();
+        transfer.left_behind = record.about(|name| {
+            let configured = host_state.drbd.configured_resource(name);
+            configured.is_some_and(|it| it.may_have_host(host))
+        });
         // The digest includes this host's name. A standby keeps the list under that name, so the
         // list must be sent again when it changes.
         let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;

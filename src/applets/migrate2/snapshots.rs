@@ -63,6 +63,7 @@ pub(super) fn inspect_several(
         // A start on a shared resource also needs to know which domUs use which disks here.
         host_state.add_facts_for_start(system, &mut snapshots[0]);
         if let Some(peer) = context.asked_by {
+            snapshots[0].kept_config = host_state.config_kept_from(system, peer, &domus[0].0);
             let drbd = &host_state.drbd;
             drbd.add_generations_for_lost_peer(system, peer, &mut snapshots[0]);
         }

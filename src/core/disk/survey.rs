@@ -14,7 +14,7 @@ use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::stored::last_primary::LastPrimaries;
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::watched_peers::WatchedPeer;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -144,7 +144,7 @@ pub(crate) struct DataOfDisks {
     /// The disks whose data there is old by the cluster's notes, or all if those cannot be read.
     pub noted_as_old: Vec<ResourceName>,
     /// What its failovers have left behind on hosts that it has not met since.
-    pub abandoned: Vec<AbandonedData>,
+    pub abandoned: Vec<OldGeneration>,
     pub last_primaries: LastPrimaries,
     /// The hosts that have told it of their domUs.
     pub hosts_with_lists: Vec<HostName>,

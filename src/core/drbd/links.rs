@@ -218,6 +218,15 @@ impl<'a> DrbdLink<'a> {
         })
     }
 
+    /// Whether the peer is a connected Secondary that should have disks, and has lost them all.
+    pub(crate) fn has_lost_its_disk(&self) -> bool {
+        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
+        self.is_secondary()
+            && !self.is_diskless
+            && !volumes.is_empty()
+            && volumes.iter().all(|it| it.disk.is_lost() && !it.client)
+    }
+
     /// Whether the peer is connected and Secondary, and so does not use the disk.
     pub(crate) fn is_secondary(&self) -> bool {
         self.is_connected() && self.peer.is_some_and(|peer| peer.role == Role::Secondary)

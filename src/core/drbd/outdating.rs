@@ -24,9 +24,25 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct OutdateRequest {
     /// The asker's generation of each resource.
     pub generations: BTreeMap<ResourceName, DataGeneration>,
-    /// The asker has saved its bid, so an equal replica yields too.
-    pub has_bid: bool,
+    pub kind: OutdateKind,
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutdateKind {
+    /// Only an older replica yields.
+    Older,
+    /// The asker has saved its bid, so an equal replica yields too.
+    Bid,
+    /// The asker's start has failed, and the replica that has yielded lacks no write. Releases before
+    /// 0.9.0 refuse this.
+    Unwritten,
+}
+
+const WORDS_OF_KINDS: [(OutdateKind, &str); 3] = [
+    (OutdateKind::Older, "older"),
+    (OutdateKind::Bid, "bid"),
+    (OutdateKind::Unwritten, "unwritten"),
+];
 
 /// The data of a replica, compared with the asker's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +161,7 @@ impl OutdateRequest {
             let age = age(replica, file, asker, of_asker);
             match age {
                 Some(Age::Older) => {}
-                Some(Age::Equal) if self.has_bid || !needs_outdating(replica) => {}
+                Some(Age::Equal) if self.kind == OutdateKind::Bid || !needs_outdating(replica) => {}
                 _ => return Err(refusal()),
             }
             if needs_outdating(replica) {
@@ -163,9 +179,10 @@ impl OutdateRequest {
         Ok(to_outdate)
     }
 
-    /// `older` or `bid`, and `RESOURCE/CURRENT,…/BITMAP,…` for each resource.
+    /// The kind, and `RESOURCE/CURRENT,…/BITMAP,…` for each resource.
     pub(crate) fn to_words(&self) -> Vec<String> {
-        let mut words = vec![if self.has_bid { "bid" } else { "older" }.to_string()];
+        let kinds = WORDS_OF_KINDS.iter().filter(|(kind, _)| *kind == self.kind);
+        let mut words = Vec::from_iter(kinds.map(|(_, word)| word.to_string()));
         for (name, generation) in &self.generations {
             let current = join(&generation.current, ",");
             let bitmap = join(&generation.bitmap_uuids, ",");
@@ -191,10 +208,8 @@ impl OutdateRequest {
             };
             generations.insert(name.parse().ok()?, generation);
         }
-        matches!(kind, "bid" | "older").then(|| OutdateRequest {
-            generations,
-            has_bid: kind == "bid",
-        })
+        let (kind, _) = WORDS_OF_KINDS.into_iter().find(|(_, word)| *word == kind)?;
+        Some(OutdateRequest { generations, kind })
     }
 }
 

@@ -269,6 +269,14 @@ impl Replica {
             && self.peers_in_sync().next().is_some()
     }
 
+    /// Whether the replica is idle, and has lost two hosts, of which one may be dead and one not.
+    pub(crate) fn may_meet_third_over_ssh(&self, file: &ResourceConfig) -> bool {
+        file.has_three_disks()
+            && self.role == Role::Secondary
+            && self.volumes.iter().all(|it| it.disk.is_attached())
+            && self.peers.len() - self.connected_peers().count() > 1
+    }
+
     /// Whether a disk here is being resynced from a peer, or is about to be.
     pub(crate) fn is_resync_target(&self) -> bool {
         let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);

@@ -16,13 +16,11 @@
 
 use super::disks::is_failover_by_name;
 use super::{FailoverFacts, FailoverRefusal};
+use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet, NoAnswerKind};
+use crate::core::fleet::{AskedFor, DiskOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
-use crate::core::replication::connect;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
+use crate::core::replication::absent_host::{NewerData, RunsGuest};
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::msg;
@@ -75,8 +73,11 @@ impl<'a> DeadHosts<'a> {
         }
     }
 
-    /// Refuses if a host that must be dead may be up, by what this host sees.
-    pub(super) fn check_no_sign_of_life(&self) -> Result<(), FailoverRefusal> {
+    /// Refuses if a host that must be dead may be up, by what this host sees. Returns the replicas on
+    /// living hosts that have to be outdated first.
+    pub(super) fn check_no_sign_of_life(
+        &self,
+    ) -> Result<Vec<(ResourceName, HostName)>, FailoverRefusal> {
         let fleet = self.facts.fleet;
         // A `--dead` that names a live host is refused, even if no disk has to be forced.
         for host in self.facts.named_dead {
@@ -84,9 +85,9 @@ impl<'a> DeadHosts<'a> {
         }
         // If all peers are connected, DRBD itself shows that none of them is Primary.
         if self.forced_disks.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        self.check_answering_hosts_are_connected()?;
+        let to_outdate = self.check_cut_off_hosts()?;
         self.check_none_responds()?;
         // A forced start also relies on the death of a host that was only implied.
         for host in &self.declared_hosts {
@@ -107,50 +108,40 @@ impl<'a> DeadHosts<'a> {
             check_lost_peers_have_names(disk)?;
             self.check_floating_peer_was_asked(disk)?;
         }
-        Ok(())
+        Ok(to_outdate)
     }
 
-    /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
-    fn check_answering_hosts_are_connected(&self) -> Result<(), FailoverRefusal> {
-        for disk in &self.forced_disks {
-            // The first of the hosts is this one.
-            let (fleet, others) = (self.facts.fleet, &self.facts.domu.hosts[1..]);
-            for there in others.iter().filter(|there| is_cut_off(disk, there)) {
-                let has_left = fleet
-                    .inventory_of(there.host)
-                    .is_some_and(|it| it.has_left_disk_to(&fleet.here.host, disk.name()));
-                if !has_left && !self.may_go_without_empty_host(disk.name(), there.host) {
-                    return Err(cut_off_refusal(fleet, disk, there));
-                }
+    /// Judges the hosts that answer although DRBD is not connected to them. Returns the replicas that
+    /// have to be outdated first.
+    fn check_cut_off_hosts(&self) -> Result<Vec<(ResourceName, HostName)>, FailoverRefusal> {
+        let (domu, permit) = (self.facts.domu, self.facts.local.permit.as_ref());
+        let mut to_outdate = Vec::new();
+        for cut_off in domu.cut_off_hosts(domu.here(), AskedFor::Start) {
+            let (name, host) = (cut_off.disk.name(), cut_off.there.host);
+            let mut verdict = cut_off.verdict;
+            // By naming the domU, the operator gives up what only a lost disk may have.
+            if verdict.newer_data == NewerData::Unknown && permit.is_ok_and(is_failover_by_name) {
+                verdict.newer_data = NewerData::No;
+            }
+            let needs_bid = verdict.runs_guest == RunsGuest::NotAfterBid;
+            // Pacemaker has its own rules for absent hosts.
+            let may_bid = permit.is_ok_and(|it| !it.cause().is_for_cluster());
+            if !self.forced_disks.iter().any(|it| it.name() == name) {
+                continue;
+            } else if !verdict.allows_start() || (needs_bid && !may_bid) {
+                let is_up = cut_off
+                    .there
+                    .disk(name)
+                    .is_some_and(|it| it.replica.is_up());
+                return Err(FailoverRefusal::CutOff {
+                    why: domu.objection_to(&cut_off),
+                    down_on: (!is_up).then(|| host.clone()),
+                });
+            } else if needs_bid {
+                to_outdate.push((name.clone(), host.clone()));
             }
         }
-        Ok(())
-    }
-
-    /// Whether the host is blank and the disk here has gone on without it, or it has lost its data in
-    /// any way and the operator has named the domU. Nobody has called it dead, so its last writes count.
-    /// If they may be on a volume that it has kept, DRBD has to compare that first.
-    fn may_go_without_empty_host(&self, name: &ResourceName, host: &HostName) -> bool {
-        let (there, here) = (self.facts.fleet.inventory_of(host), self.facts.domu.here());
-        let mut ahead_of = here
-            .snapshot
-            .into_iter()
-            .flat_map(|it| &it.ahead_of_absent_hosts);
-        let is_ahead = ahead_of.any(|(resource, absent)| resource == name && absent == host);
-        let is_named = self
-            .facts
-            .local
-            .permit
-            .as_ref()
-            .is_ok_and(is_failover_by_name);
-        let replica = there.and_then(|it| it.replica(name));
-        if is_named && replica.is_some_and(Replica::has_lost_its_data) {
-            return true;
-        }
-        let lost = there.map(|it| &it.lost_replicas);
-        lost.is_some_and(|it| {
-            it.contains(name) && (is_ahead || (is_named && !it.may_have_volumes()))
-        })
+        Ok(to_outdate)
     }
 
     /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or
@@ -326,54 +317,5 @@ pub(super) fn check_no_witness_reaches(
             how: join(how.lines().map(str::trim), "; "),
         }),
         None => Ok(()),
-    }
-}
-
-/// The refusal for a host that answers, but is not connected for this disk. It says why not.
-fn cut_off_refusal(
-    fleet: &Fleet,
-    disk: &DiskOnHost<'_>,
-    there: &DomuOnHost<'_>,
-) -> FailoverRefusal {
-    let (host, resource) = (there.host.clone(), disk.name().clone());
-    match there.disk(&resource).map(|remote| remote.replica) {
-        Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
-            host,
-            resource,
-            is_standalone: disk.replica.is_standalone() || remote.is_standalone(),
-        },
-        // Its drbd.conf lacks the resource, as in the middle of a `disk move`.
-        None if fleet.inventory_of(&host).is_some_and(|it| {
-            it.unfinished_disks
-                .iter()
-                .any(|job| job.resource == resource)
-        }) =>
-        {
-            let advice = OwnCommand::Disks.as_see();
-            FailoverRefusal::ResourceDownElsewhere(host, resource, Box::new(advice))
-        }
-        _ => {
-            // The resource is down there. `drbdadm up` also connects it, so where that is not safe,
-            // other advice takes its place.
-            let bring_up = Advice::Fix(format!("drbdadm up {resource}"));
-            let running_replica = None;
-            let advice = connect::guard_adjust_advice(bring_up, disk.configured, running_replica);
-            FailoverRefusal::ResourceDownElsewhere(host, resource, Box::new(advice))
-        }
-    }
-}
-
-/// Whether DRBD here should be connected to that host, and is not. If drbd.conf does not name the
-/// peer (`floating`), any host that has the resource up may be that peer.
-fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
-    match disk.link_to(there.host) {
-        // DRBD 9 allows two replicas that are not meant to be connected to each other.
-        Some(link) => link.has_connection && !link.is_connected(),
-        None => {
-            let has_disk = there
-                .disk(disk.name())
-                .is_some_and(|disk| disk.replica.is_up());
-            has_disk && disk.may_be_on(there.host) && !disk.replica.is_connected()
-        }
     }
 }

@@ -43,8 +43,12 @@ pub(super) fn permit<'a>(
         Err(decision) => return Err(refusal_for(decision, here)),
     };
     if !is_failover_by_name(permit) && !local.accepts_old_data {
-        let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
-        if let Some(disk) = disks.find(|disk| !is_newest(disk, local)) {
+        // A shared disk is Primary, so only the record can show its age.
+        let may_be_old = |disk: &&DiskOnHost<'_>| {
+            has_old_data(disk, local)
+                || (local.disks.contains(disk.name()) && !is_newest(disk, local))
+        };
+        if let Some(disk) = here.disks.iter().find(may_be_old) {
             return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
         }
     }
@@ -60,12 +64,14 @@ pub(super) fn is_failover_by_name(permit: &Permit) -> bool {
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
-    let mut doubts = local.permit.iter().flat_map(Permit::doubts);
-    let is_outdated =
-        doubts.any(|it| matches!(it, DiskDoubt::Outdated(old) if old.resource == *disk.name()));
     // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
     // long another host goes on without it.
-    is_up_to_date && !disk.is_suspect_as_standalone() && !is_outdated
+    is_up_to_date && !disk.is_suspect_as_standalone() && !has_old_data(disk, local)
+}
+
+fn has_old_data(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+    let mut doubts = local.permit.iter().flat_map(Permit::doubts);
+    doubts.any(|it| matches!(it, DiskDoubt::OldData(old) if old.resource == *disk.name()))
 }
 
 /// Turns the gate's decision against a start into the refusal of the failover.
@@ -221,7 +227,7 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             "WARNING: if it is still running elsewhere, {} will split-brain,\nand one side's data will be lost.",
             name
         )
-    } else if replica.may_be_newest() {
+    } else if replica.may_be_newest() && !has_old_data(disk, local) {
         msg!(
             "WARNING: the data of {} here may be older than on the dead host.",
             name

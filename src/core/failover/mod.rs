@@ -58,6 +58,7 @@ pub struct FailoverFacts<'a> {
 
 /// What a failover does next, unless it is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
 pub enum FailoverDecision {
     /// Ask the hosts that answer whether they can reach these hosts, and decide again.
     AskWitnesses(Vec<HostName>),
@@ -73,6 +74,8 @@ pub struct FailoverPlan {
     pub dead_peer_resources: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
     pub dead_hosts: Vec<HostName>,
+    /// The replicas that only ssh reaches, each with its host. They are outdated before the start.
+    pub to_outdate: Vec<(ResourceName, HostName)>,
     /// The host that ran the domU last, if this host is its home. The start is then recorded in the
     /// state file like a return from that host, so that `recover` cleans up there when it is back.
     pub returns_from: Option<HostName>,
@@ -102,7 +105,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     // The hosts that must be dead may show no sign of life, neither here nor to a witness.
     let must_be_dead = DeadHosts::new(facts, &dead_peer_resources);
-    must_be_dead.check_no_sign_of_life()?;
+    let to_outdate = must_be_dead.check_no_sign_of_life()?;
     if must_be_dead.must_ask_witnesses() {
         return Ok(FailoverDecision::AskWitnesses(must_be_dead.declared_hosts));
     }
@@ -166,6 +169,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         permit,
         dead_peer_resources,
         dead_hosts,
+        to_outdate,
         returns_from,
         warnings,
     }))

@@ -60,14 +60,11 @@ pub enum FailoverRefusal {
     ReadErrorsElsewhere(HostName, String),
     /// The domU's home is up, so the failover belongs there.
     HomeIsUp(HostName),
-    /// The resource is down on that host. With the advice that brings it up.
-    ResourceDownElsewhere(HostName, ResourceName, Box<Advice>),
-    /// The host is up, and only DRBD is not connected to it.
-    UpButDisconnected {
-        host: HostName,
-        resource: ResourceName,
-        /// One end does not try to reach the other.
-        is_standalone: bool,
+    /// A host is up and not connected, and may have newer data or start the domU.
+    CutOff {
+        why: Note,
+        /// That host, if the resource is down there.
+        down_on: Option<HostName>,
     },
 
     // Reasons to doubt that a host is dead.
@@ -185,18 +182,7 @@ impl FailoverRefusal {
                 msg!("{} is up, but cannot see everything there: {}", host, what)
             }
             Self::HomeIsUp(home) => msg!("its home {} is up", home),
-            Self::ResourceDownElsewhere(host, name, _) => msg!(
-                "{} is up; {} is down there, and its data may be newer",
-                host,
-                name
-            ),
-            Self::UpButDisconnected { host, resource, .. } => {
-                msg!(
-                    "{} is up, but DRBD {} is not connected to it",
-                    host,
-                    resource
-                )
-            }
+            Self::CutOff { why, .. } => why.what.clone(),
             Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST"),
             Self::HostAnswers(host) => msg!("{} is up: it answers", host),
             Self::StillConnected(host, name) => {
@@ -233,16 +219,11 @@ impl FailoverRefusal {
             |condition: Message| failover_again(domu, named_dead, &[], condition);
         match self {
             Self::DomainHere(_) => vec![recover],
-            // The network may be fine.
-            Self::UpButDisconnected {
-                is_standalone: true,
-                ..
-            } => vec![Advice::compare_sides()],
-            // No end is known to be StandAlone, which points to the network.
-            Self::UpButDisconnected { .. } => vec![
-                Advice::Do(msg!("Restore the network link between the hosts.")),
-                recover.when(msg!("that is resolved")),
-            ],
+            Self::CutOff { why, down_on } => {
+                let if_off = |host: &HostName| same_failover_if(msg!("{} is switched off", host));
+                let advice = why.advice.iter().cloned();
+                advice.chain(down_on.as_ref().map(if_off)).collect()
+            }
             Self::PeerIsPrimary { peer, .. } => vec![
                 advice::retry_if_just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
@@ -270,10 +251,6 @@ impl FailoverRefusal {
             Self::HomeIsUp(home) => {
                 vec![same_failover_if(msg!("its host is dead")).on(home)]
             }
-            Self::ResourceDownElsewhere(host, _, bring_up) => vec![
-                bring_up.clone().on(host),
-                same_failover_if(msg!("{} is switched off", host)),
-            ],
             Self::ReadErrorsElsewhere(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
                 same_failover_if(msg!("{} is switched off", host)),

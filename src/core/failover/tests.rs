@@ -115,7 +115,10 @@ fn a_host_that_answers_is_not_dead() {
 
     let cut = TestHosts::pair().cut("alpha", "beta");
     let refused = |hosts: &TestHosts| refusal(&hosts.asked("alpha", &[]), &[]);
-    assert!(matches!(refused(&cut), Refusal::UpButDisconnected { .. }));
+    assert!(matches!(
+        refused(&cut),
+        Refusal::CutOff { down_on: None, .. }
+    ));
     assert!(matches!(
         refused(&cut.clone().primary("beta")),
         Refusal::PrimaryElsewhere(..)
@@ -131,7 +134,10 @@ fn a_host_that_answers_is_not_dead() {
     changed.on("beta").replicas.clear();
     assert!(matches!(
         refused(&changed),
-        Refusal::ResourceDownElsewhere(..)
+        Refusal::CutOff {
+            down_on: Some(_),
+            ..
+        }
     ));
     changed
         .on("beta")

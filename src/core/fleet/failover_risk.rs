@@ -63,6 +63,8 @@ pub(crate) enum FailoverObstacle {
     /// `failover ALL` would leave the domU down, because the remaining hosts think that it is off,
     /// or may be.
     MarkedAsOff,
+    /// That survivor is not connected to a third host, which would be in the way as this says.
+    CutOff(HostName, Message),
     /// The domU has left its home without a migration, so the home would take it for stopped.
     /// The host is that home.
     TakenForStoppedAtHome(HostName),
@@ -114,6 +116,7 @@ impl FailoverObstacle {
             self,
             FailoverObstacle::NoStandby
                 | FailoverObstacle::NoAnswer(_)
+                | FailoverObstacle::CutOff(..)
                 | FailoverObstacle::NotReplicated(_)
                 | FailoverObstacle::DiskFailed(..)
                 | FailoverObstacle::NotPromoted(..)
@@ -206,6 +209,7 @@ impl FailoverObstacle {
                 msg!("its config on {} differs in the volume {}", host, path)
             }
             FailoverObstacle::LocalDisk(why) => why.clone(),
+            FailoverObstacle::CutOff(host, why) => msg!("on {}, {}", host, why),
             FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
             FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
             FailoverObstacle::NoUplink(host, lost) => lost.describe(host),
@@ -245,6 +249,7 @@ impl FailoverRisk {
             FailoverObstacle::NoStandby
             | FailoverObstacle::NoAnswer(_)
             | FailoverObstacle::NotPromoted(..)
+            | FailoverObstacle::CutOff(..)
             | FailoverObstacle::MarkedAsOff => return None,
             FailoverObstacle::NotReplicated(_) => {
                 Advice::Do(msg!("That ends when DRBD has connected and resynced."))

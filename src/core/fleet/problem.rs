@@ -13,7 +13,7 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::network::LostUplink;
 use crate::core::replication::connect::ConnectRefusal;
 use crate::core::replication::shared::SharedSplitBrain;
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::{Moment, StateEntry};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -75,7 +75,7 @@ pub enum Problem {
         attach: Option<Advice>,
     },
     /// The domU's disks have gone back to what a dead host had.
-    StoppedOnOldData(AbandonedData),
+    StoppedOnOldData(OldGeneration),
     /// The domU has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
     /// The domU was migrated to the given host, and runs nowhere.

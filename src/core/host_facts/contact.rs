@@ -12,6 +12,7 @@ pub enum Release {
     V0_5,
     /// Also 0.7.
     V0_6,
+    V0_8,
     /// This release, or a later one.
     Current,
 }
@@ -49,6 +50,8 @@ pub(crate) enum Ability {
     /// It reports the data generations of resources with three or more disks, and notes the one
     /// that a dead host had.
     DataGenerations,
+    /// It notes each replica without which it goes on, and tells that in its answers.
+    NotesGoingOn,
     /// It takes lists of domUs, and configs on standard input.
     Lists,
     /// Its part of a failover sends a result for each domU, ends stalls, and need not probe a fenced
@@ -65,6 +68,8 @@ pub(crate) enum Ability {
     Rehoming,
     /// It outdates its replicas for a host that shows that they have nothing newer.
     OutdatesByGeneration,
+    /// Its part of a failover takes a consent to old data for single domUs.
+    NamedConsent,
 }
 
 /// How a host sends a domU.
@@ -100,6 +105,8 @@ impl Release {
             Release::V0_5
         } else if version.starts_with("0.6.") || version.starts_with("0.7.") {
             Release::V0_6
+        } else if version.starts_with("0.8.") {
+            Release::V0_8
         } else {
             Release::Current
         }
@@ -119,11 +126,12 @@ impl Release {
             | Ability::MaxPause
             | Ability::SharedDisks => Release::V0_3,
             Ability::DataGenerations | Ability::Lists => Release::V0_4,
-            Ability::FailoverByHostName => Release::Current,
             Ability::FailoverResults | Ability::MorePassedCommands => Release::V0_6,
-            Ability::Rehoming | Ability::OmitsServiceDomains | Ability::OutdatesByGeneration => {
-                Release::Current
-            }
+            Ability::FailoverByHostName
+            | Ability::Rehoming
+            | Ability::OmitsServiceDomains
+            | Ability::OutdatesByGeneration => Release::V0_8,
+            Ability::NamedConsent | Ability::NotesGoingOn => Release::Current,
         };
         self >= since
     }

@@ -34,6 +34,7 @@ impl Inventory {
             cancelled_disk_jobs,
             consistent_but_newest,
             with_outdated_data,
+            left_behind,
             guests_while_disconnected,
             failover_refusals,
             unmanaged_domains,
@@ -93,6 +94,7 @@ impl Inventory {
         add_missing(&mut self.problems, problems);
         add_missing(&mut self.consistent_but_newest, consistent_but_newest);
         add_missing(&mut self.with_outdated_data, with_outdated_data);
+        self.left_behind.merge(&left_behind);
         add_missing(&mut self.unmanaged_domains, unmanaged_domains);
         add_missing(&mut self.disk_users, disk_users);
         add_missing(&mut self.unfinished_disks, unfinished_disks);

@@ -42,6 +42,7 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::ReceivedLists;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::LastPrimaries;
+use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::notes::{StopMark, Takeover};
 use crate::core::stored::remembered_fleet::RememberedFleet;
@@ -172,13 +173,17 @@ pub struct Inventory {
     /// Their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cancelled_disk_jobs: Vec<u32>,
-    /// The resources that are only Consistent, although no absent host has newer data.
+    /// The resources that DRBD does not call UpToDate, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
     pub consistent_but_newest: Vec<ResourceName>,
     /// The resources from whose data another replica has gone on, which DRBD does not show.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_outdated_data: Vec<ResourceName>,
+    /// The host's record of the generations that were left behind. Releases before 0.9.0 have a part
+    /// of it in their snapshots.
+    #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
+    pub left_behind: LeftBehind,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it
     /// here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

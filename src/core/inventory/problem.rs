@@ -2,7 +2,7 @@
 //! [`ProblemKind`], so their words are free to change.
 
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
@@ -93,7 +93,7 @@ impl HostProblem {
 
     /// The problem of a host that has this record about itself. `abandoned` is what its failovers
     /// have left behind on other hosts.
-    pub(crate) fn of_old_copy(record: &FormerReplica, abandoned: &[AbandonedData]) -> HostProblem {
+    pub(crate) fn of_old_copy(record: &FormerReplica, abandoned: &[OldGeneration]) -> HostProblem {
         let mut note = record.note();
         let is_written = abandoned
             .iter()

@@ -11,7 +11,10 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::names::HostName;
+use crate::core::words::advice::Advice;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::msg;
 
 /// With a quorum, DRBD ends every split brain by itself, and the operator has chosen that.
 pub(crate) fn is_guarded(configured: &ResourceConfig) -> bool {
@@ -94,4 +97,11 @@ pub(crate) fn unseen_host_at_risk(
     split.retain(DrbdLink::is_standalone);
     let mut hosts = split.into_iter().flat_map(|link| link.hosts);
     hosts.find(|host| !has_answered(host) && is_joined(host))
+}
+
+/// Why a guest must not end now, and what lets it.
+pub(crate) fn describe_risk(host: &HostName, name: &ResourceName) -> (Message, Advice) {
+    let what = msg!("DRBD would overwrite what only {} has of {}", host, name);
+    let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
+    (what, disconnect.on(host))
 }

@@ -1,5 +1,6 @@
 //! What follows from the replicas that several hosts show of one resource.
 //!
+//! * [`absent_host`]: whether a host that is absent may hold newer data, or run the guest.
 //! * [`connect`]: whether two replicas may connect.
 //! * [`lone_writes`]: which replica has to disconnect, or DRBD overwrites its writes.
 //! * [`mismatch`] and [`verify`]: whether connected disks agree.
@@ -7,6 +8,7 @@
 //! * [`thirds`]: what changes while a third replica is away.
 //! * [`shared`] and [`write_reach`]: a resource with two Primaries, and whether they have diverged.
 
+pub(crate) mod absent_host;
 pub(crate) mod connect;
 pub(crate) mod lone_writes;
 pub(crate) mod mismatch;

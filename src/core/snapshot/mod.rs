@@ -50,8 +50,10 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::needs::Needs;
 use crate::core::storage::{self, DiskSnapshot};
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::domu_list::KeptConfig;
+use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::notes::{AbandonedData, DomuNotes, StopMark, Takeover};
+use crate::core::stored::notes::{DomuNotes, StopMark, Takeover};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::wire::WireAbilities;
 use crate::core::words::check::Check;
@@ -213,14 +215,18 @@ pub struct DomuSnapshot {
     /// The notes that the host keeps about the domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
-    /// Data that `notes` records as abandoned, and that a disk here holds again.
+    /// The generations that were left behind, and that a disk here has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub old_data: Vec<AbandonedData>,
-    /// The generations of its disks from which a replica has gone on without its peer. Releases
-    /// before 0.8.0 do not tell.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub outdated_data: Vec<AbandonedData>,
-    /// Why `notes` or `outdated_data` may lack old data. Releases before 0.8.0 do not tell.
+    pub old_data: Vec<OldGeneration>,
+    /// The host's record for the domU's resources. Older releases have a part of it in `notes`.
+    #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
+    #[serde(rename = "outdated_data")]
+    pub left_behind: LeftBehind,
+    /// In the answer for a start: the config that the asker has last sent with its list. Releases
+    /// before 0.9.0 do not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_config: Option<KeptConfig>,
+    /// Why `notes` or `left_behind` may lack old data. Releases before 0.8.0 do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_notes: Option<StoredNote>,
     /// For a domU that may be down: why `start` would be refused or fail here. Releases before
@@ -343,10 +349,6 @@ impl DomuSnapshot {
 
     pub fn mark(&self) -> Option<&StopMark> {
         self.notes.as_ref()?.mark.as_ref()
-    }
-
-    pub(crate) fn abandoned_data(&self) -> &[AbandonedData] {
-        self.notes.as_ref().map_or(&[], |notes| &notes.abandoned)
     }
 
     pub(crate) fn takeover(&self) -> Option<&Takeover> {

@@ -1,24 +1,126 @@
-//! Finds the proof that lets a domU start although a peer is not connected: the peer was declared
-//! dead, has no current data, or was disconnected for a cold move.
+//! Collects what the gate knows of each host that is absent or has lost its disk, and finds the proof
+//! that their [`HostVerdict`]s give together.
 //!
-//! The gate asks [`proof_despite_absent_peers`] about one resource at a time. A *link* is the connection of that
-//! resource to one peer, and the peer is *absent* if the link is not connected.
-//!
-//! With three or more disks, this host's view is not enough: an absent peer may have caught up
-//! through another host. So each *survivor*, which is a connected peer with a disk, must confirm in
-//! its snapshot what this host sees.
+//! A *link* is the connection of one resource to one peer, and the peer is *absent* if the link is
+//! not connected. With three or more disks, this host's view is not enough: an absent peer may have
+//! caught up through another host. So each *survivor*, which is a connected peer with a disk, must
+//! confirm in its snapshot what this host sees.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
+use crate::core::drbd::outdating::{self, Age};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::host_facts::contact::Ability;
+use crate::core::replication::absent_host::{
+    AbsentHost, DrbdContact, HostVerdict, RunsGuest, SshAnswer, age_of,
+};
+use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::storage::own_resources_of;
+use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::names::{HostName, ResourceName};
+use crate::msg;
 
-/// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or none
-/// of the three proofs of this file holds. `configured` is the resource as drbd.conf defines it.
+/// The verdict on the host behind one link of this resource.
+pub(super) fn verdict(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    link: &DrbdLink<'_>,
+) -> HostVerdict {
+    let mut survivors = facts.links(name);
+    survivors.retain(|it| it.is_connected() && !it.is_diskless && !it.has_lost_its_disk());
+    let there = answer_of(facts, link);
+    let are_all_ahead = survivors.iter().all(|survivor| {
+        let mut ahead_of = answer_of(facts, survivor)
+            .into_iter()
+            .flat_map(|it| &it.ahead_of_absent_hosts);
+        ahead_of.any(|(resource, host)| resource == name && link.leads_only_to(host))
+    });
+    let is_shown_outdated_by = |survivor: &DrbdLink<'_>| {
+        let replica = answer_of(facts, survivor).and_then(|it| it.replica(name));
+        let mut links_there = replica.into_iter().flat_map(|it| it.links());
+        links_there.any(|it| {
+            let is_to_it = link.host().is_some_and(|host| it.leads_only_to(host));
+            is_to_it && DrbdContact::of(&it) == DrbdContact::Waiting && it.is_outdated()
+        })
+    };
+    let mut outlived = facts.outlived_peer_disks.iter();
+    let is_outlived = outlived.any(|it| it.resource == *name && link.leads_only_to(&it.host));
+    // Only the host's own record rules out that it has gone on. The preview, which has no answers,
+    // assumes the best, so that the start goes on to ask.
+    let has_told_its_record = there.is_some_and(|it| it.notes.is_some());
+    // A resync between the survivors rewrites their bitmap UUIDs, but keeps what the host lacks.
+    let have_all_written_past_it = survivors.iter().all(|survivor| {
+        let replica = answer_of(facts, survivor).and_then(|it| it.replica(name));
+        let written = replica
+            .zip(link.host())
+            .and_then(|(it, host)| it.kib_written_without(host));
+        written.is_some_and(|kib| kib > 0)
+    });
+    let is_outlived = is_outlived
+        && ((has_told_its_record && have_all_written_past_it)
+            || (link.is_connected() && !facts.answers.were_asked));
+    let is_dead = is_declared_dead(facts, name, link) && are_all_ahead && !link.is_connected();
+    let answer = there.map_or(SshAnswer::None, |it| answer_about(facts, it, name));
+    AbsentHost {
+        answer,
+        // A disk that is back can speak for itself.
+        is_behind: is_dead
+            || (is_outlived && (link.is_connected() || answer == SshAnswer::NoReplica)),
+        is_dead,
+        // DRBD here noted that at the loss, and cannot know of a forced promotion since.
+        is_outdated_for_all: link.is_outdated()
+            && !survivors.is_empty()
+            && survivors.iter().all(is_shown_outdated_by),
+        ..AbsentHost::of(link)
+    }
+    .verdict()
+}
+
+fn answer_about(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> SshAnswer {
+    let may_go_on = facts
+        .replica(name)
+        .zip(facts.resource_config(name))
+        .is_some_and(|(replica, file)| outdating::may_go_on_alone(replica, file));
+    if !facts.cause.may_outdate_peers() || !may_go_on {
+        SshAnswer::None
+    } else if has_lost_its_data(facts, there, name) {
+        SshAnswer::NoReplica
+    } else {
+        age_on(facts, there, name).map_or(SshAnswer::None, SshAnswer::Idle)
+    }
+}
+
+/// A host without its disk may still reach a good one. If this host is connected to that too, DRBD
+/// lets only one of the two become Primary.
+fn has_lost_its_data(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> bool {
+    let Some(theirs) = there.replica(name) else {
+        return false;
+    };
+    let (replica, ours) = (&theirs.replica, facts.links(name));
+    let is_shared = |link: &DrbdLink<'_>| {
+        let mut all = ours.iter();
+        !link.is_connected() || all.any(|it| it.hosts == link.hosts && it.is_secondary())
+    };
+    let is_idle_client = replica.role == Role::Secondary
+        && !replica.has_late_disk
+        && replica.volumes.iter().all(|it| it.disk.is_lost())
+        && theirs.links().iter().all(is_shared);
+    replica.has_lost_its_data() || is_idle_client
+}
+
+fn age_on(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> Option<Age> {
+    let theirs = HostReplica::of(&there.host, there.replica(name)?);
+    let own = facts.answers.own_generations.get(name)?;
+    let can_be_asked = there.capabilities().supports(Ability::OutdatesByGeneration);
+    age_of(theirs, &facts.links(name), own).filter(|_| can_be_asked)
+}
+
+/// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
+/// of them is in the way. `configured` is the resource as drbd.conf defines it.
 pub(super) fn proof_despite_absent_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
@@ -27,76 +129,93 @@ pub(super) fn proof_despite_absent_peers(
     if is_disconnected_for_move(facts, replica, configured) {
         return Some(Proof::DisconnectedForMove);
     }
-    let name = &replica.resource;
     let all_links = links(replica, Some(configured));
-    let (connected, absent): (Vec<_>, Vec<_>) =
-        all_links.iter().cloned().partition(DrbdLink::is_connected);
-    // Pacemaker has its own rules for absent hosts.
-    if facts.cause.is_for_cluster() || absent.is_empty() {
+    let mut in_the_way = all_links.clone();
+    in_the_way.retain(|link| !link.is_secondary());
+    // Pacemaker has its own rules for absent hosts. With the only disk here, nothing shows that a host
+    // without one has lost it too.
+    if facts.cause.is_for_cluster()
+        || in_the_way.is_empty()
+        || all_links.iter().all(|link| link.is_diskless)
+    {
         return None;
     }
-    // A link that is down in another way, such as StandAlone, may hide a split brain.
-    if !absent.iter().all(is_waiting_for_peer) {
+    let mut of_disks = Vec::new();
+    for link in &in_the_way {
+        let verdict = verdict(facts, &replica.resource, link);
+        // After a boot, DRBD promotes only while it tries to connect.
+        if !verdict.allows_start() || DrbdContact::of(link) != DrbdContact::Waiting {
+            return None;
+        }
+        if !link.is_diskless {
+            of_disks.push((link, verdict.runs_guest));
+        }
+    }
+    let is_dead = |(_, runs): &(_, RunsGuest)| *runs == RunsGuest::Dead;
+    // Without the quorum that drbd.conf asks for, the guest could not write. Only force gives it.
+    if configured.lacks_quorum(replica) && (of_disks.is_empty() || !of_disks.iter().all(is_dead)) {
         return None;
     }
-    // A connected peer that is not Secondary may be running the domU.
-    if !connected.iter().all(DrbdLink::is_secondary) {
-        return None;
-    }
-    if are_absent_hosts_confirmed_dead(facts, name, &all_links) {
-        return Some(Proof::DeclaredDeadEarlier);
-    }
-    // Without the quorum that drbd.conf asks for, the guest could not write.
-    if configured.lacks_quorum(replica) {
-        return None;
-    }
-    have_no_current_data(facts, name, &absent, &connected).then_some(Proof::PeersWithoutData)
+    let rests_on_answer = |(link, runs): &(&DrbdLink<'_>, RunsGuest)| {
+        *runs == RunsGuest::NotAfterBid
+            || answer_of(facts, link)
+                .is_some_and(|it| has_lost_its_data(facts, it, &replica.resource))
+    };
+    Some(if of_disks.iter().any(is_dead) {
+        Proof::DeclaredDeadEarlier
+    } else if of_disks.iter().any(rests_on_answer) {
+        Proof::OutdatedOverSsh
+    } else {
+        Proof::PeersWithoutData
+    })
 }
 
-/// Whether each absent host has no disk, or one that this host and every survivor show as Outdated.
-fn have_no_current_data(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    absent: &[DrbdLink<'_>],
-    connected: &[DrbdLink<'_>],
-) -> bool {
-    let survivors: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
-    // This host's word alone is not enough. Its DRBD noted "Outdated" when it lost the connection,
-    // and does not know whether somebody has forced a promotion there since.
-    if survivors.is_empty() {
-        return false;
-    }
-    let is_outdated_everywhere = |link: &DrbdLink<'_>| {
-        link.is_outdated()
-            && survivors
-                .iter()
-                .all(|survivor| confirms_outdated(facts, name, survivor, link))
-    };
-    // A host without a disk cannot write while it is cut off from all disks.
-    absent
+/// The hosts that have to outdate their replicas of this resource before its promotion.
+pub(super) fn hosts_to_outdate(facts: &StartFacts<'_>, name: &ResourceName) -> Vec<HostName> {
+    let mut links = facts.links(name);
+    links.retain(|link| verdict(facts, name, link).runs_guest == RunsGuest::NotAfterBid);
+    links.into_iter().flat_map(|link| link.hosts).collect()
+}
+
+/// What the answer of an absent host tells of why no proof was found, beyond what DRBD shows.
+pub(super) fn objection_by_answers(facts: &StartFacts<'_>, name: &ResourceName) -> Option<Note> {
+    let mut absent = facts.links(name);
+    absent.retain(|link| !link.is_secondary());
+    let are_waiting = absent
         .iter()
-        .all(|link| link.is_diskless || is_outdated_everywhere(link))
+        .all(|it| DrbdContact::of(it) == DrbdContact::Waiting);
+    if !facts.cause.may_outdate_peers() || !are_waiting {
+        return None;
+    }
+    absent.retain(|link| !link.is_diskless);
+    let mut answers = absent.iter().filter_map(|link| answer_of(facts, link));
+    if let Some(there) = answers.clone().find(|it| is_better_host(facts, it, name)) {
+        let what = msg!("{} has the current data of DRBD {}", there.host, name);
+        let start = Advice::start_if_wanted(facts.domu);
+        return Some(Note::new(what, [start.on(&there.host)]));
+    }
+    let there = answers.find(|it| answer_about(facts, it, name) == SshAnswer::NoReplica)?;
+    Some(outdating::objection_to_lost_disk(
+        facts.domu,
+        name,
+        &there.host,
+    ))
 }
 
-/// Whether hosts with a disk are absent, and the start may go without them because they are dead.
-/// Each must be declared dead, and every survivor must confirm that it is ahead of that host.
-/// Otherwise the host may have come back, and caught up through a survivor.
-pub(super) fn are_absent_hosts_confirmed_dead(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    links: &[DrbdLink<'_>],
-) -> bool {
-    let with_disks = links.iter().filter(|link| !link.is_diskless);
-    let (survivors, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
-    let is_dead_everywhere = |link: &&DrbdLink<'_>| {
-        is_waiting_for_peer(link)
-            && is_declared_dead(facts, name, link)
-            && survivors
-                .iter()
-                .all(|survivor| confirms_being_ahead(facts, name, survivor, link))
+/// Whether the start belongs on that host, because of this resource. No other may speak against it.
+fn is_better_host(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> bool {
+    let is_current_there = |name: &ResourceName| {
+        there
+            .replica(name)
+            .is_some_and(|it| it.replica.may_be_newest())
+            && matches!(age_on(facts, there, name), Some(Age::Equal | Age::Newer))
     };
-    // Declarations do not count for Pacemaker, which has its own rules for absent hosts.
-    !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
+    let is_old_here = age_on(facts, there, name) == Some(Age::Newer)
+        || !facts.replica(name).is_some_and(Replica::may_be_newest);
+    is_old_here
+        && own_resources_of(facts.disks)
+            .into_iter()
+            .all(is_current_there)
 }
 
 /// Whether this start is part of a cold move whose two ends have disconnected all other hosts with
@@ -129,23 +248,30 @@ fn is_disconnected_for_move(
         && !configured.lacks_quorum(replica)
 }
 
-/// Why the declaration that a peer is dead no longer counts. `None`: there is no declaration, or it
-/// still counts.
-pub(super) fn why_declaration_has_lapsed(
+/// The declarations that the host behind this link is dead, for this resource.
+pub(super) fn declarations<'a>(
+    facts: &StartFacts<'a>,
+    name: &ResourceName,
+    link: &DrbdLink<'_>,
+) -> Vec<&'a DiskDeclaration> {
+    let all = facts.dead_peers.iter();
+    all.filter(|dead| dead.resource == *name && link.leads_only_to(&dead.host))
+        .collect()
+}
+
+/// Whether such a declaration still counts: the bitmap UUIDs are unchanged, so DRBD has not been
+/// connected to that host since.
+pub(super) fn is_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     link: &DrbdLink<'_>,
-) -> Option<Message> {
-    let mut declarations = facts.dead_peers.iter();
-    let dead = declarations.find(|declaration| {
-        declaration.resource == *name && link.leads_only_to(&declaration.host)
-    })?;
-    dead.check_still_counts().err()
+) -> bool {
+    let mut all = declarations(facts, name, link).into_iter();
+    all.any(|dead| dead.check_still_counts().is_ok())
 }
 
-/// Counts the Consistent volumes of a replica as UpToDate. This is for a replica whose absent peers
-/// were declared dead. DRBD cannot tell whether those have newer data. But a declaration counts
-/// only while this replica is ahead of them.
+/// Counts the Consistent volumes of a replica as UpToDate. DRBD cannot tell whether the absent hosts
+/// have newer data, but their verdicts can.
 pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     for volume in &mut replica.volumes {
         if volume.disk == Disk::Consistent {
@@ -153,63 +279,6 @@ pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
         }
     }
     replica
-}
-
-/// Whether DRBD tries in vain to reach the peer, and does not show it as Primary. In the other
-/// states of a connection the two hosts have met, or somebody has disconnected them.
-pub(super) fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
-    let state = link.connection();
-    matches!(
-        state,
-        Some(Connection::Connecting | Connection::Unconnected)
-    ) && !link.is_primary()
-}
-
-/// Whether the host behind this link was declared dead, and that still counts for this resource:
-/// its bitmap UUIDs are unchanged, so DRBD has not been connected to that host since.
-pub(super) fn is_declared_dead(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    link: &DrbdLink<'_>,
-) -> bool {
-    facts.dead_peers.iter().any(|dead| {
-        dead.resource == *name
-            && link.leads_only_to(&dead.host)
-            && dead.check_still_counts().is_ok()
-    })
-}
-
-/// Whether the survivor has answered that it waits for the absent host too, and shows it as
-/// Outdated.
-fn confirms_outdated(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    survivor: &DrbdLink<'_>,
-    absent: &DrbdLink<'_>,
-) -> bool {
-    let Some(resource) = answer_of(facts, survivor).and_then(|there| there.replica(name)) else {
-        return false;
-    };
-    let Some(host) = absent.host() else {
-        return false;
-    };
-    let links_of_survivor = links(&resource.replica, Some(&resource.configured));
-    links_of_survivor
-        .iter()
-        .any(|link| link.leads_only_to(host) && is_waiting_for_peer(link) && link.is_outdated())
-}
-
-/// Whether the survivor has answered that its disk has gone on without the absent host, too.
-fn confirms_being_ahead(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    survivor: &DrbdLink<'_>,
-    absent: &DrbdLink<'_>,
-) -> bool {
-    let mut ahead_of = answer_of(facts, survivor)
-        .into_iter()
-        .flat_map(|snapshot| &snapshot.ahead_of_absent_hosts);
-    ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
 }
 
 /// The snapshot that the host behind this link has sent, if it has answered.

@@ -3,18 +3,20 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::lifecycle::configs;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
-use crate::core::storage::MappingFault;
-use crate::core::stored::domu_list::DomuList;
+use crate::core::storage::{DiskSnapshot, MappingFault, all_resources_of, writable_disks_only_in};
+use crate::core::stored::domu_list::{ConfigVersion, DomuList};
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
+use std::collections::BTreeSet;
 
 /// A reason not to trust a disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,10 +24,8 @@ pub enum DiskDoubt {
     /// The mapping of a logical volume is stale, or may be. That happens on a shared resource when
     /// another host has changed the volume.
     Mapping { path: String, fault: MappingFault },
-    /// The disk once more holds the old data that a failover has abandoned.
-    OldData(AbandonedData),
-    /// Another replica has gone on from the data of this disk, which DRBD does not show.
-    Outdated(AbandonedData),
+    /// The disk has a generation that was left behind, which DRBD does not show.
+    OldData(OldGeneration),
     /// `disk move` has replaced the replica here. The domU may run on hosts that it does not know.
     OldCopy(FormerReplica),
     /// What would tell of such a move, or of outdated data, is unreadable, as this note says.
@@ -40,6 +40,8 @@ pub enum DiskDoubt {
     UnlistedDisk(HostName, ResourceName),
     /// A resource or a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
+    /// That standby has a later config from this host, with other disks.
+    NewerConfig(HostName),
     /// The config has a disk of another domU, as this sentence says.
     DiskOfOther(Message),
     /// This host is outside our cluster, and that one may take it for fenced, and use its disk.
@@ -54,10 +56,6 @@ pub enum DiskDoubt {
 impl DiskDoubt {
     pub(crate) fn warning(&self) -> Message {
         msg!("WARNING: {}.", self.describe())
-    }
-
-    pub(crate) fn is_old_data(&self) -> bool {
-        matches!(self, DiskDoubt::OldData(_) | DiskDoubt::Outdated(_))
     }
 
     /// The refusal of a start because of this doubt.
@@ -77,6 +75,10 @@ impl DiskDoubt {
                 let replace = msg!("Put a config with the right disks into /etc/xen.");
                 vec![Advice::Do(replace)]
             }
+            DiskDoubt::NewerConfig(_) => vec![
+                configs::advice_to_compare_configs(),
+                OwnCommand::CheckSyncDomu(domu).as_fix_if(msg!("the config here is right")),
+            ],
             DiskDoubt::Unverified(_, writer) => {
                 vec![Advice::start_if_wanted(domu).on(writer), if_sound]
             }
@@ -88,7 +90,7 @@ impl DiskDoubt {
             }
             DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
             DiskDoubt::OldCopy(record) => record.note().advice,
-            DiskDoubt::OldData(_) | DiskDoubt::Outdated(_) => {
+            DiskDoubt::OldData(_) => {
                 vec![Advice::failover_on_old_data(domu)]
             }
         };
@@ -103,7 +105,7 @@ impl DiskDoubt {
                 why
             ),
             DiskDoubt::LostNotes(why) => why.what.clone(),
-            DiskDoubt::OldData(old) | DiskDoubt::Outdated(old) => old.describe(),
+            DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::MaybeOldCopy(why) => msg!(
                 "cannot tell whether its disk here is an old copy: {}",
@@ -130,6 +132,10 @@ impl DiskDoubt {
             ),
             DiskDoubt::Unanswered(host, why) => msg!("{} does not answer, and {}", host, why),
             DiskDoubt::DiskOfOther(why) => why.clone(),
+            DiskDoubt::NewerConfig(host) => msg!(
+                "{} has a newer config with other disks, as after a restore of this host",
+                host
+            ),
             DiskDoubt::OtherVolume(path) => {
                 msg!("it last ran on {}, which its config here lacks", path)
             }
@@ -202,6 +208,36 @@ impl DiskDoubt {
         ))
     }
 
+    pub(crate) fn by_lost_notes<'a>(
+        mut others: impl Iterator<Item = &'a DomuSnapshot>,
+    ) -> Option<DiskDoubt> {
+        let objection = others.find_map(DomuSnapshot::objection_by_lost_notes);
+        objection.map(DiskDoubt::LostNotes)
+    }
+
+    /// The doubt if that standby keeps a config from this host which the `own` list does not know,
+    /// and whose disks are not those of the config here.
+    pub(crate) fn by_config_of_standby(
+        there: &DomuSnapshot,
+        own: Option<&ConfigVersion>,
+        disks: &[DiskSnapshot],
+    ) -> Option<DiskDoubt> {
+        let kept = there.kept_config.as_ref()?;
+        if own.is_some_and(|it| it.is_same_or_newer_than(&kept.version)) {
+            return None;
+        }
+        let has_other_resources =
+            BTreeSet::from_iter(&kept.resources) != BTreeSet::from_iter(all_resources_of(disks));
+        // Only the copy in use there shows the volumes on a shared resource.
+        let is_in_use = there
+            .config
+            .found()
+            .is_some_and(|it| it.digest == kept.version.digest);
+        let mut only_there = writable_disks_only_in(there.disks.iter().as_slice(), disks);
+        (has_other_resources || (is_in_use && only_there.next().is_some()))
+            .then(|| DiskDoubt::NewerConfig(there.host.clone()))
+    }
+
     /// Whether a start for this cause goes ahead in spite of the doubt.
     fn is_accepted_by(&self, cause: StartCause) -> bool {
         // The guest has just run on this very disk.
@@ -226,13 +262,13 @@ impl DiskDoubt {
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.
-            DiskDoubt::Outdated(_) => cause.is_failover() || is_cold_arrival,
-            DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
+            DiskDoubt::OldData(_) => cause.is_failover() || is_cold_arrival,
+            DiskDoubt::OtherVolume(_) | DiskDoubt::NewerConfig(_) => {
+                is_named_in_failover || is_cold_arrival
+            }
             // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
             // operator who would run `failover` to accept the doubt.
-            DiskDoubt::OldData(_)
-            | DiskDoubt::UnreadGeneration { .. }
-            | DiskDoubt::LostNotes(..) => {
+            DiskDoubt::UnreadGeneration { .. } | DiskDoubt::LostNotes(..) => {
                 is_named_in_failover || is_cold_arrival || cause.is_for_cluster()
             }
         }

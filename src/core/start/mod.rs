@@ -16,7 +16,6 @@ mod gate;
 pub mod hotplug;
 mod idle_peer;
 pub(crate) mod local_disks;
-pub mod outlived;
 mod replicas;
 pub(crate) mod restart;
 pub mod shared;

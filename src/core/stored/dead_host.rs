@@ -16,7 +16,7 @@
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
 
-use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT, VolumeUuids};
+use crate::core::drbd::generation::{DataGeneration, JUST_CREATED, ROLE_BIT, VolumeUuids};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
@@ -56,11 +56,19 @@ impl BitmapUuids {
         BitmapUuids(volumes.iter().map(|it| it.current & !ROLE_BIT).collect())
     }
 
-    /// Whether any of these volumes has the absent peer's last generation as its current one.
-    /// Such a volume is back at the data that the peer was left with.
-    pub(crate) fn is_current_in(&self, volumes: &[VolumeUuids]) -> bool {
-        let mut pairs = self.0.iter().zip(volumes);
-        pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)
+    /// Whether any volume of a disk with this generation has the data that the peer was left with.
+    pub(crate) fn is_current_in(&self, generation: &DataGeneration) -> bool {
+        self.0.iter().any(|it| generation.current.contains(it))
+    }
+
+    /// Whether a disk with this generation has gone on from these without a peer.
+    pub(crate) fn is_bitmap_in(&self, generation: &DataGeneration) -> bool {
+        self.0.iter().all(|it| generation.bitmap_uuids.contains(it))
+    }
+
+    /// Whether the two name the same generation of any volume.
+    pub(crate) fn overlaps(&self, other: &BitmapUuids) -> bool {
+        self.0.iter().any(|it| other.0.contains(it))
     }
 
     /// The bitmap UUIDs of these volumes. `None` unless every volume is ahead of the peer, which

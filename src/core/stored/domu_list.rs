@@ -9,6 +9,7 @@
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
+use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::notes::StopMark;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
@@ -101,6 +102,13 @@ pub struct ConfigVersion {
     pub replaces: Vec<String>,
 }
 
+/// The config of a domU that a standby keeps from one host's list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptConfig {
+    pub version: ConfigVersion,
+    pub resources: Vec<ResourceName>,
+}
+
 /// The texts of configs by their digests. Each text is in hex, so that it can have any bytes.
 pub type ConfigTexts = BTreeMap<String, String>;
 
@@ -119,6 +127,9 @@ pub struct ListTransfer {
     /// What the sender remembers of all hosts, itself included. Releases before 0.5.0 ignore it.
     #[serde(skip_serializing_if = "RememberedFleet::is_empty")]
     pub fleet: RememberedFleet,
+    /// The sender's record for the resources of this standby. Releases before 0.9.0 ignore it.
+    #[serde(skip_serializing_if = "LeftBehind::is_empty")]
+    pub left_behind: LeftBehind,
 }
 
 /// A standby's answer to a list: what it has not taken, and what it misses in the list.

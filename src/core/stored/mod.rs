@@ -7,6 +7,7 @@ pub mod failover_result;
 pub mod former_replica;
 pub(crate) mod history;
 pub mod last_primary;
+pub mod left_behind;
 pub mod lost_replicas;
 pub mod notes;
 pub mod remembered_fleet;

@@ -3,9 +3,10 @@
 //! because its format is fixed.
 
 use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::HostName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -29,73 +30,20 @@ pub struct DomuNotes {
     /// visitor, until it is stopped or runs elsewhere.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_started_as_standby: bool,
-    /// What failovers have left behind: at most one note for each resource and dead host.
+    /// For older releases: what failovers have left behind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub abandoned: Vec<AbandonedData>,
-    /// What this host has written without its peer: at most one note for each resource.
+    pub abandoned: Vec<OldGeneration>,
+    /// For older releases: what this host has written without its peer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forks: Vec<DataFork>,
 }
 
-/// A data generation that a host has begun without its peer.
-///
-/// A peer that fails over knows only the generation that the two had in common. If the dead host
-/// returns first and has the quorum, DRBD overwrites that peer with a generation that no
-/// [`AbandonedData`] names. This note links the two.
+/// A data generation that a host has begun without its peer, as older releases note it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFork {
     /// What a failover on the peer would have noted.
-    pub common: AbandonedData,
+    pub common: OldGeneration,
     pub current: BitmapUuids,
-}
-
-/// The data generation that a host had of a disk when it was declared dead, or was left behind.
-///
-/// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer
-/// generation, and calls the old data UpToDate on both hosts. This note makes that recognisable.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AbandonedData {
-    pub resource: ResourceName,
-    pub host: HostName,
-    pub uuids: BitmapUuids,
-}
-
-impl AbandonedData {
-    /// The warning for a disk that has this data again.
-    pub(crate) fn describe(&self) -> Message {
-        msg!(
-            "DRBD {} has the old data of {}, without what was written while that host was away",
-            self.resource,
-            self.host
-        )
-    }
-}
-
-impl DataFork {
-    /// The generation of the fork, if one of the `noted` failovers has left it behind.
-    pub(crate) fn abandoned_by(&self, noted: &[AbandonedData]) -> Option<AbandonedData> {
-        let common = &self.common;
-        let note = noted.iter().find(|it| {
-            it.resource == common.resource
-                && it.host.same_host(&common.host)
-                && it.uuids == common.uuids
-        })?;
-        Some(AbandonedData {
-            uuids: self.current.clone(),
-            ..note.clone()
-        })
-    }
-}
-
-impl DomuNotes {
-    /// Replaces what was noted of that disk on that host.
-    pub(crate) fn add_abandoned_data(&mut self, data: AbandonedData) {
-        self.abandoned
-            .retain(|known| known.resource != data.resource || !known.host.same_host(&data.host));
-        // After a failover here, the fork is data that the operator has chosen.
-        self.forks.retain(|it| it.common.resource != data.resource);
-        self.abandoned.push(data);
-    }
 }
 
 /// The record that this host keeps a domU in place of its home.

@@ -3,7 +3,7 @@
 
 use super::output::report_left_for_old_data;
 use super::parts::PartRunner;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Consent, Fleet};
 use crate::core::host_facts::contact::Ability;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
@@ -13,7 +13,6 @@ use crate::core::words::names::{DomuName, join};
 use crate::failover::job::{Job, Voucher};
 use crate::failover::report::commands::failover_command;
 use crate::failover::report::{print_summary, report_not_tried};
-use crate::failover::whole_host::start;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::msg;
@@ -59,14 +58,14 @@ pub(super) fn run(
         }
     }
     let names = join(&maybe_old, ", ");
-    if !maybe_old.is_empty() && start::accepts_old_data(context, job) {
+    if !maybe_old.is_empty() && *job.possible_consent(context) == Consent::All {
         context.err(msg!(
             "WARNING: the data may be older than on {}: {}",
             host,
             names
         ));
     } else if !maybe_old.is_empty() {
-        report_left_for_old_data(context, job, &maybe_old, result);
+        report_left_for_old_data(context, job, fleet, &maybe_old, result);
         plan.starts.retain(|(domu, _)| !maybe_old.contains(domu));
     }
     if plan.starts.is_empty() {
@@ -77,7 +76,7 @@ pub(super) fn run(
     }
     let job = &Job {
         voucher: Voucher::Nobody,
-        accepts_old_data: false,
+        consent: Consent::NONE,
         ..job.with_reason(context, &msg!("What has happened to {}? (logged)", host))?
     };
     if !job.is_dry_run && !job.is_confirmed {

@@ -17,7 +17,7 @@ pub(super) use parts::{pass_on, run_part};
 
 use parts::PartRunner;
 
-use super::whole_host::{self, ask, declaration, select, start};
+use super::whole_host::{self, ask, declaration, select};
 use super::{overlooked, report};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
@@ -54,7 +54,7 @@ pub(super) fn run(
 
     let wanted: Vec<DomuName> = selection.orphans.names_except_off().cloned().collect();
     let limits = PlanLimits {
-        accepts_old_data: start::accepts_old_data(context, job),
+        consent: job.possible_consent(context),
         tried: &[],
         commanded_from: commanding_host(job, fleet),
     };
@@ -65,10 +65,7 @@ pub(super) fn run(
     let job = &confirm(context, job, &plan, &on_old_data, &to_declare)?;
 
     // The workers ask no question, so they get the operator's consent as an option.
-    let consented = Job {
-        accepts_old_data: !on_old_data.is_empty(),
-        ..job.clone()
-    };
+    let consented = job.with_consent_for(&on_old_data);
     let runner = PartRunner {
         context,
         job: &consented,
@@ -224,7 +221,7 @@ fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
         }
         domus.retain(|domu| !started_once.contains(&domu.name));
         let limits = PlanLimits {
-            accepts_old_data: job.accepts_old_data,
+            consent: &job.consent,
             tried: &tried,
             commanded_from: commanding_host(job, &fleet),
         };

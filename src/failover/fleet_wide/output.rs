@@ -3,10 +3,11 @@
 use super::Starts;
 use super::parts::PartRunner;
 use crate::core::failover::Declaration;
-use crate::core::fleet::{Domu, RoomPlan};
+use crate::core::fleet::{Domu, Fleet, RoomPlan};
 use crate::core::inventory::Inventory;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Work};
 use crate::failover::report::commands::failover_all_command;
@@ -94,7 +95,8 @@ pub(super) fn report_parts_left_to_operator(
             ..runner.job.clone()
         };
         for domu in &selection.domus {
-            let could_start = domu.hosts_that_would_start(selection.all_dead, job.accepts_old_data);
+            let could_start =
+                domu.hosts_that_would_start(selection.all_dead, job.consent.covers(&domu.name));
             let is_for_another =
                 could_start.contains(host) && plan.host_of(&domu.name) != Some(host);
             let is_known_there = domu.on(host).is_some_and(|there| there.has_config);
@@ -103,7 +105,11 @@ pub(super) fn report_parts_left_to_operator(
             }
         }
         let mut command = failover_all_command(&job);
-        if job.accepts_old_data {
+        let is_old = |name: &DomuName| selection.fleet.domu(name).needs_consent(selection.all_dead);
+        if shares
+            .get(host)
+            .is_some_and(|share| share.iter().any(is_old))
+        {
             command += " --accept-old-data";
         }
         let (context, advice) = (runner.context, [Advice::Fix(command).on(host)]);
@@ -162,7 +168,7 @@ pub(super) fn report_not_started(
         }
     }
     if !left_out.is_empty() {
-        report_left_for_old_data(context, job, &left_out, result);
+        report_left_for_old_data(context, job, fleet, &left_out, result);
     }
     report::report_remaining_orphans(
         context,
@@ -227,13 +233,25 @@ pub(super) fn report_stall_on_older_host(
 pub(super) fn report_left_for_old_data(
     context: Context<'_>,
     job: &Job,
+    fleet: &Fleet,
     domus: &[DomuName],
     result: &mut FailoverResult,
 ) {
-    let text = msg!(
-        "Not started, because their data may be old: {}",
-        join(domus, ", ")
-    );
+    let (old, uncertain) = fleet.old_and_uncertain(domus);
+    let mut lines = Vec::new();
+    if !old.is_empty() {
+        lines.push(msg!(
+            "Not started, because their data is old: {}",
+            join(old, ", ")
+        ));
+    }
+    if !uncertain.is_empty() {
+        lines.push(msg!(
+            "Not started, because their data may be old: {}",
+            join(uncertain, ", ")
+        ));
+    }
+    let text = Message::join(lines, "\n");
     let command = format!("{} --accept-old-data", failover_all_command(job));
     let advice = Advice::If(msg!("the last writes may be lost"), command);
     report_not_tried(context, To::Err, domus, Note::new(text, [advice]), result);

@@ -5,7 +5,7 @@
 //! for another host passes its command on, and so do its signals.
 
 use super::output;
-use crate::core::fleet::{Fleet, RoomPlan};
+use crate::core::fleet::{Consent, Fleet, RoomPlan};
 use crate::core::host_facts::contact::Ability;
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
@@ -206,6 +206,16 @@ impl PartRunner<'_> {
         if self.is_older(host) {
             job.reader = Reader::Person;
             job.silent.clear();
+        }
+        // An older release takes one consent for its whole share.
+        if let Work::Part {
+            part: Part::Share(domus),
+            ..
+        } = &job.work
+            && !self.supports(host, Ability::NamedConsent)
+            && domus.iter().any(|domu| job.consent.covers(domu))
+        {
+            job.consent = Consent::All;
         }
         job.argv(self.context)
     }

@@ -23,7 +23,7 @@ use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::failover::{FailoverRefusal, LocalDomains, check_confirmed, check_local_domains};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::start::StartCause;
 use crate::core::stored::history::Operation;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::words::advice::Advice;
@@ -34,7 +34,6 @@ use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet;
 use crate::host::context::Context;
-use crate::host::disk_doubts;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -143,23 +142,18 @@ fn attempt_failover(
         check_confirmed(&checked.plan, confirmed)
             .map_err(|refusal| refusal.failure(domu, &job.dead))?;
     }
-    let old_data = checked.old_data_doubts(system);
-    // The gate may not have seen the notes of the other hosts.
+    let lost_notes = checked.lost_notes();
     if cause == StartCause::FailoverAll
-        && !job.accepts_old_data
-        && let Some(doubt) = old_data.first()
+        && !job.consent.covers(domu)
+        && let Some(doubt) = lost_notes.first()
     {
-        // The next plan then knows it too, even if those hosts no longer answer.
-        if !job.is_dry_run {
-            disk_doubts::save_old_data_notes(system, domu, &old_data);
-        }
         let refusal = FailoverRefusal::NotPermitted(doubt.note(domu));
         return Err(refusal.failure(domu, &job.dead));
     }
 
     // Warn the operator, and end here if this is a dry run or a confirmation is needed.
     if pass == CheckPass::First {
-        output::print_warnings(context, &us, &checked, &old_data);
+        output::print_warnings(context, &us, &checked, &lost_notes);
     }
     if job.is_dry_run {
         output::print_dry_run(context, domu, &us);
@@ -176,14 +170,7 @@ fn attempt_failover(
     let context = Context { reason, ..context };
     let started = start_with_history(context, &session, job, &checked, &first_snapshot, queued)?;
     session.may_have_changed.set(true);
-    let reminder = record_and_clean_up(
-        context,
-        &mut session,
-        &checked,
-        &first_snapshot,
-        &old_data,
-        &started,
-    )?;
+    let reminder = record_and_clean_up(context, &mut session, &checked, &first_snapshot, &started)?;
     if job.voucher != Voucher::Cluster
         && let Err(why) = tell_cluster::end_exception(system, domu)
     {
@@ -313,12 +300,11 @@ fn record_and_clean_up(
     session: &mut Session<'_>,
     checked: &CheckedFailover<'_>,
     first_snapshot: &DomuSnapshot,
-    old_data: &[DiskDoubt],
     started: &StartedDomu,
 ) -> CommandResult<Option<Message>> {
     let unrestored = &started.unrestored;
     state_file::reconnect_third_hosts(session, &checked.snapshot, unrestored);
-    records::record_start(context, &session.us, checked, old_data);
+    records::record_start(context, &session.us, checked);
     match &started.entry_at_home {
         Some(entry) => state_file::finish_at_home(session, &checked.fleet, entry, unrestored),
         None => state_file::finish_away_from_home(session, first_snapshot, checked),

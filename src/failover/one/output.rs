@@ -35,7 +35,7 @@ pub(super) fn print_warnings(
     context: Context<'_>,
     us: &HostName,
     checked: &CheckedFailover<'_>,
-    old_data: &[DiskDoubt],
+    lost_notes: &[DiskDoubt],
 ) {
     let (plan, planned) = (&checked.plan, checked.planned_start());
     let in_fleet = &checked.domu_in_fleet();
@@ -51,7 +51,7 @@ pub(super) fn print_warnings(
     if let Some(warning) = &checked.cluster_warning {
         context.err(warning.clone());
     }
-    let doubts = plan.permit.doubts().iter().chain(old_data);
+    let doubts = plan.permit.doubts().iter().chain(lost_notes);
     for warning in unique(doubts.map(DiskDoubt::warning)) {
         context.err(warning);
     }

@@ -3,35 +3,29 @@
 
 use crate::core::failover::{Declaration, FailoverPlan};
 use crate::core::fleet::Domu;
+use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::PlacementEvent;
+use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::DiskSnapshot;
+use crate::core::stored::left_behind::{Entry, EntryCause};
 use crate::core::words::names::{DomuName, HostName};
-use crate::failover::abandoned;
 use crate::failover::declare::save_declaration;
 use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;
+use crate::host::left_behind::own_notes;
 use crate::host::placement;
 use crate::host::store::domu_notes;
+use crate::msg;
+use crate::peer::RemoteHost;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
 
-/// Saves the records of a successful start. `old_data` is what
-/// [`CheckedFailover::old_data_doubts`] has found before it.
-pub(super) fn record_start(
-    context: Context<'_>,
-    us: &HostName,
-    checked: &CheckedFailover<'_>,
-    old_data: &[DiskDoubt],
-) {
+/// Saves the records of a successful start.
+pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &CheckedFailover<'_>) {
     let domu = checked.domu_in_fleet();
-    // The domU goes on from the old data, so the notes that call it old no longer hold. Nor do
-    // those that a peer has lost.
-    let is_settled = |it: &DiskDoubt| it.is_old_data() || matches!(it, DiskDoubt::LostNotes(..));
-    if old_data.iter().any(is_settled) {
-        abandoned::accept_old_data_on_all_hosts(context, &domu);
-    }
+    accept_old_data(context, checked);
     // The stop mark comes before the takeover, which is kept in the same file. If that file is
     // damaged, only writing a mark replaces it.
     let command = placement::stop_or_start_command(context, domu.here().host);
@@ -45,6 +39,38 @@ pub(super) fn record_start(
     // With the declaration, later starts need not wait for the dead hosts.
     if checked.relies_on_dead_hosts() {
         save_declaration(context, us, &declaration_for(&domu.name, &checked.plan));
+    }
+}
+
+/// The domU goes on from its data here, so what calls that old no longer holds. Nor does what a peer
+/// has lost.
+fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
+    let (mut accepted, here) = (Vec::new(), &checked.snapshot);
+    for doubt in checked.plan.permit.doubts() {
+        if let DiskDoubt::OldData(old) = doubt {
+            let mut entry = Entry::new(EntryCause::Accepted, old.clone());
+            entry.domu = here
+                .shared_replica(&old.resource)
+                .map(|_| here.domu.clone());
+            accepted.push(entry);
+        }
+    }
+    if accepted.is_empty() && checked.lost_notes().is_empty() {
+        return;
+    }
+    if let Err(why) = own_notes::note_all(context.system, accepted) {
+        context.warn(msg!("Warning: {}", why));
+    }
+    // The next list would tell them too, but older releases heed only this request.
+    let domu = checked.domu_in_fleet();
+    for there in &domu.hosts[1..] {
+        if there.release.supports(Ability::DataGenerations) && !there.disks.is_empty() {
+            let peer = RemoteHost::new(context.system, domu.here().host, there.host);
+            if let Err(error) = peer.request_lifecycle(&domu.name, &LifecycleRequest::AcceptOldData)
+            {
+                context.warn(msg!("Warning: {}", error.message()));
+            }
+        }
     }
 }
 

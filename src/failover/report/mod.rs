@@ -327,11 +327,22 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, d
     if domus.is_empty() {
         return;
     }
-    context.err(msg!(
-        "WARNING: the data may be older than on {}: {}",
-        join(&job.dead, ", "),
-        join(domus, ", ")
-    ));
+    let dead = join(&job.dead, ", ");
+    let (old, uncertain) = fleet.old_and_uncertain(domus);
+    if !old.is_empty() {
+        context.err(msg!(
+            "WARNING: the data is older than on {}: {}",
+            dead,
+            join(old, ", ")
+        ));
+    }
+    if !uncertain.is_empty() {
+        context.err(msg!(
+            "WARNING: the data may be older than on {}: {}",
+            dead,
+            join(uncertain, ", ")
+        ));
+    }
     print_ages(context, fleet, domus, 0);
     context.err(dead_host_went_on_warning());
 }

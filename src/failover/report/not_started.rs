@@ -9,7 +9,7 @@ use super::commands::failover_all_for;
 use super::commands::{failover_advice_if, failover_all_command, failover_if_wanted};
 use super::{print_note, report_left_off, report_not_tried};
 use crate::core::drbd::{Connection, Disk};
-use crate::core::fleet::{Domu, Fleet, Orphans, Problem};
+use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -142,14 +142,18 @@ fn report_orphans_with_old_data(
         {
             let advice = failover_advice_if(job, domu, msg!("its last writes may be lost"));
             let advice = advice.on(host).as_seen_from(us);
-            let text = old_data_message(domu, host, disk);
+            let text = old_data_message(orphan, host, disk);
             report_not_tried(context, To::Out, [domu], Note::new(text, [advice]), result);
         }
     }
 }
 
 /// Says that a domU is not started because its data on `host` may be old.
-fn old_data_message(domu: &DomuName, host: &HostName, disk: &Disk) -> Message {
+fn old_data_message(orphan: &Orphan, host: &HostName, disk: &Disk) -> Message {
+    let domu = &orphan.domu;
+    if orphan.is_certainly_old() {
+        return msg!("{} is not started: its data on {} is old.", domu, host);
+    }
     // An UpToDate disk is only in doubt if it is StandAlone, because a peer may have gone on
     // without it. So the message names that state instead.
     let drbd_state = match disk {

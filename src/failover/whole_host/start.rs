@@ -2,7 +2,7 @@
 //!
 //! An orphan that can start here is either *ready* or *uncertain*. It is uncertain if its data here
 //! may be old, as after a power failure of all hosts or a lost link. The ready ones are
-//! always chosen, and the uncertain ones all or none.
+//! always chosen, and the uncertain ones with a consent.
 
 use std::collections::BTreeMap;
 
@@ -51,10 +51,7 @@ pub(super) fn start_selected(
     print_risks_and_confirm(context, job, selection, &choice)?;
     prepare(context, job, fleet, &declaration.hosts, result);
     // The processes ask no question, so they get the operator's consent as an option.
-    let consented = Job {
-        accepts_old_data: !choice.uncertain_chosen.is_empty(),
-        ..job.clone()
-    };
+    let consented = job.with_consent_for(&choice.uncertain_chosen);
     result.merge(run_failovers(
         context,
         &consented,
@@ -77,12 +74,10 @@ fn choose_orphans(
 ) -> OrphanChoice {
     let (fleet, orphans) = (selection.fleet, &selection.orphans);
     let us = &fleet.here.host;
-    let uncertain = orphans_uncertain_on(orphans, us);
-    let (uncertain_chosen, uncertain_left_out) = if accepts_old_data(context, job) {
-        (uncertain, Vec::new())
-    } else {
-        (Vec::new(), uncertain)
-    };
+    let consent = job.possible_consent(context);
+    let uncertain = orphans_uncertain_on(orphans, us).into_iter();
+    let (uncertain_chosen, uncertain_left_out): (Vec<_>, Vec<_>) =
+        uncertain.partition(|domu| consent.covers(domu));
     let mut chosen = orphans_ready_on(orphans, us);
     chosen.extend_from_slice(&uncertain_chosen);
     if job.is_unattended() {
@@ -158,10 +153,4 @@ fn report_orphans_not_started(
         &choice.uncertain_chosen
     };
     report::report_remaining_orphans(context, job, fleet, orphans, already_warned, result);
-}
-
-/// Old data needs the operator's consent. That is `--accept-old-data`, or the answer of a person
-/// at a terminal, who is warned of it before the question. `--yes` alone is not enough.
-pub(crate) fn accepts_old_data(context: Context<'_>, job: &Job) -> bool {
-    job.accepts_old_data || (context.console.is_interactive() && !job.is_confirmed)
 }

@@ -12,9 +12,10 @@
 //! chooses the hosts, and [`ask_transitively`] sends the request.
 //!
 //! Asking has side effects. A host that responds is no longer declared dead, here or on the hosts
-//! that have answered. The first three functions also save what the others report of old data.
+//! that have answered. What they know of old data is saved.
 
 mod declarations;
+mod old_data;
 mod request;
 mod transitive;
 
@@ -33,7 +34,6 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
-use crate::host::store::domu_notes;
 use crate::system::System;
 use std::slice;
 
@@ -57,7 +57,6 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
         .map(|(host, _)| host.clone())
         .collect();
     ask_witnesses(context.system, &mut fleet, &silent);
-    note_old_data(context.system, &fleet);
     Ok(fleet)
 }
 
@@ -84,11 +83,11 @@ pub(crate) fn locate(context: Context<'_>, domu: &DomuName) -> Result<Fleet, Ins
     hosts.retain(|host| here.may_have_disk_on(domu, host));
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let answers = ask_transitively(context.system, &here, hosts, &request, |_| Vec::new());
-    let fleet = Fleet::new(here, answers);
+    let mut fleet = Fleet::new(here, answers);
     if fleet.domu(domu).current_host().is_none() {
         return ask_all(context, domus);
     }
-    note_old_data(context.system, &fleet);
+    old_data::share(context.system, &mut fleet);
     Ok(fleet)
 }
 
@@ -115,9 +114,7 @@ pub(crate) fn ask_all_except_failed(
     // is connected to are asked too. No migration is planned.
     let planned_uses = &[];
     let tiebreakers = dependents::facts(host_state, planned_uses).tiebreakers();
-    let fleet = ask(context.system, here, &request, &tiebreakers);
-    note_old_data(context.system, &fleet);
-    Ok(fleet)
+    Ok(ask(context.system, here, &request, &tiebreakers))
 }
 
 /// Asks all hosts for their snapshots of one domU. The caller holds the domU's lock, and has taken
@@ -221,6 +218,7 @@ pub(crate) fn ask_with_optional_hosts(
     let (here, answers) = (&fleet.here, fleet.others.iter().flat_map(|it| &it.answer));
     old_copies::learn_from_answers(system, &here.host, &here.configured, answers);
     drop_old_copies_of_others(&mut fleet);
+    old_data::share(system, &mut fleet);
     if request.scopes.iter().all(|scope| scope.domus.is_empty()) {
         // No plan may count on them. For a domU that is named, the gate says why it cannot start.
         let records = old_copies::in_inventory(system, &fleet.here);
@@ -266,19 +264,4 @@ pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[Ho
     let probe_results = peers::ask_witnesses(system, &fleet.here.host, &fleet.witnesses(), silent);
     fleet.probe_results.extend(probe_results);
     declarations::end_for_responding_hosts(system, fleet);
-}
-
-/// Saves what other hosts report of old data, for the domUs whose config and disk this host has.
-/// A later start here relies on that: those hosts may not answer then, and `block-drbd`, which
-/// decides for a plain `xl create`, does not ask them.
-fn note_old_data(system: &dyn System, fleet: &Fleet) {
-    let inventories = fleet.others.iter().flat_map(|other| &other.answer);
-    for there in inventories.flat_map(|inventory| &inventory.snapshots) {
-        for old in &there.old_data {
-            let has_disk = fleet.here.replica(&old.resource).is_some();
-            if has_disk && fleet.here.config(&there.domu).is_some() {
-                domu_notes::save_reported_abandoned_data(system, &there.domu, old);
-            }
-        }
-    }
 }

@@ -8,10 +8,10 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
+use crate::host::left_behind::older_releases;
 use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::outdated_data;
 use crate::host::store::notifier;
 use crate::msg;
 use crate::system::System;
@@ -103,7 +103,7 @@ impl LocalStatus {
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         // A standby does not list a domU, but a start elsewhere has to hear of its notes.
-        let in_doubt = outdated_data::domus_in_doubt(context.system, &host_state);
+        let in_doubt = older_releases::domus_in_doubt(context.system, &host_state);
         add_missing(&mut listed, in_doubt);
         listed.retain(|domu| scope.includes(domu));
         let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
@@ -157,7 +157,10 @@ impl LocalStatus {
                 || snapshot.is_rebooting
                 || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())
                 || snapshot.lacks_an_uplink()
-                || !snapshot.abandoned_data().is_empty()
+                || snapshot
+                    .notes
+                    .as_ref()
+                    .is_some_and(|it| !it.abandoned.is_empty())
                 || snapshot.lost_notes.is_some()
                 || !domu.problems().is_empty()
             {

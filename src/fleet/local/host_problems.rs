@@ -12,7 +12,7 @@ use crate::fleet::table_faults::table_faults;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
 use crate::host::store::{domu_lists, domu_notes, growing_disks, settings, write_probe};
-use crate::host::{old_copies, outdated_data};
+use crate::host::{left_behind, old_copies};
 use crate::msg;
 use crate::system::System;
 
@@ -167,7 +167,7 @@ impl LocalStatus {
                 problems.push(HostProblem::new(what, advice(&sign)));
             }
         }
-        if let Some(sign) = outdated_data::RECORD.lost_change(system) {
+        if let Some(sign) = left_behind::RECORD.lost_change(system) {
             let what = msg!("{}: {}", why(&sign), msg!("no domU starts here"));
             problems.push(HostProblem::new(what, advice(&sign)));
         }

@@ -6,7 +6,8 @@ use crate::core::words::message::Message;
 use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
-use crate::host::{lone_writes, outlived_disks};
+use crate::host::left_behind::own_notes;
+use crate::host::lone_writes;
 use crate::{msg, xen};
 use std::time::Duration;
 
@@ -37,15 +38,8 @@ pub(crate) fn shut_down(
 ) -> Result<(), Message> {
     let had_domain = shut_down_guest(context, here, timeout, on_signal)?;
     if had_domain {
-        // Note the peers' disks that failed while the guest ran. A later start needs to know that
-        // the guest has outlived them.
         for resource in &here.replicas {
-            outlived_disks::record_failed_peer_disk(
-                context.system,
-                here.drbd_version,
-                &resource.configured,
-                &resource.replica,
-            );
+            own_notes::note_failed_disks(context.system, &resource.replica, &resource.configured);
         }
         release_disks(context, here)?;
     }

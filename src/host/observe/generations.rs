@@ -2,20 +2,29 @@
 //!
 //! * With three or more disks, two connected ones can disagree although DRBD does not show it.
 //!   Their generations reveal that.
-//! * When a host is declared dead, the generation of its data is noted as [`AbandonedData`]. A
-//!   replica that has this generation again lacks all that was written since.
+//! * A replica whose generation is in the record [`LeftBehind`] lacks all that was written since.
 
-use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::notes::AbandonedData;
-use crate::core::words::names::unique;
-use crate::drbd::DrbdError;
-use crate::drbd::get_gi::ReadAhead;
-use crate::host::observe::inspect::DrbdState;
+use crate::core::stored::left_behind::LeftBehind;
+use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::host::cut_links;
+use crate::host::left_behind::{self, Disks};
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::system::System;
 
 impl DrbdState {
+    pub(crate) fn disks<'a>(&'a self, system: &'a dyn System, us: &'a HostName) -> Disks<'a> {
+        Disks {
+            system,
+            us,
+            configured: &self.conf.resources,
+            replicas: &self.replicas,
+            metadata: &self.metadata,
+        }
+    }
+
     /// Sets [`Replica::data_generation`] where there is a connected disk to compare it with. A
     /// generation that cannot be read is logged, and stays `None`.
     pub(crate) fn add_generations<'a>(
@@ -54,59 +63,31 @@ impl DrbdState {
 pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory: &mut Inventory) {
     let in_snapshots = inventory.snapshots.iter_mut().flat_map(replicas_of);
     drbd.add_generations(system, inventory.replicas.iter_mut().chain(in_snapshots));
+    // A failover compares these with a third host that only ssh reaches.
+    let mut idle = Vec::from_iter(&mut inventory.replicas);
+    idle.retain(|it| {
+        let file = drbd.configured_resource(&it.resource);
+        it.data_generation.is_none() && file.is_some_and(|file| it.may_meet_third_over_ssh(file))
+    });
+    let names = Vec::from_iter(idle.iter().map(|it| it.resource.clone()));
+    let mut generations = drbd.metadata.generations(system, &names);
+    for replica in idle {
+        replica.data_generation = generations.remove(&replica.resource);
+    }
 }
 
-/// Checks whether the replica's current data is one of the `noted` abandoned generations, and
-/// returns that note. No program is run unless there is a note for its resource.
-pub(crate) fn find_abandoned_data<'a>(
-    system: &dyn System,
-    metadata: &ReadAhead,
-    replica: &Replica,
-    configured: &ResourceConfig,
-    noted: &'a [AbandonedData],
-) -> Result<Option<&'a AbandonedData>, DrbdError> {
-    let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
-    let noted: Vec<&AbandonedData> = noted.iter().filter(is_for_replica).collect();
-    let has_disk = replica.volumes.iter().all(|volume| !volume.disk.is_lost());
-    if noted.is_empty() || !has_disk {
-        return Ok(None);
+impl HostState {
+    /// The record as it was when this state first needed it.
+    pub(crate) fn left_behind(&self, system: &dyn System) -> &LeftBehind {
+        self.left_behind.get_or_init(|| left_behind::read(system))
     }
-    // `get-gi` is asked about a peer. Any will do, because only the current UUIDs are compared,
-    // and they are the same for all peers.
-    let Some(peer) = replica.peers.first() else {
-        return Ok(None);
-    };
-    let volumes = metadata.uuids(system, configured, peer)?;
-    Ok(noted
-        .into_iter()
-        .find(|old| old.uuids.is_current_in(&volumes)))
-}
 
-/// The *old data* of a domU: the abandoned data, by the notes of this host, that one of its disks
-/// holds again. What cannot be read is left for a start to report.
-pub(super) fn old_data_of_domu(
-    system: &dyn System,
-    metadata: &ReadAhead,
-    snapshot: &DomuSnapshot,
-) -> Vec<AbandonedData> {
-    let mut found = Vec::new();
-    for resource in snapshot.all_replicas() {
-        let mut noted = snapshot.abandoned_data().to_vec();
-        // The target of a resync keeps its generation until that ends.
-        if resource.replica.may_be_newest() {
-            noted.extend_from_slice(&snapshot.outdated_data);
-        }
-        if let Ok(Some(old)) = find_abandoned_data(
-            system,
-            metadata,
-            &resource.replica,
-            &resource.configured,
-            &noted,
-        ) {
-            found.push(old.clone());
-        }
+    /// Whether the disk has the newest data, although DRBD does not call it UpToDate.
+    pub(crate) fn is_newest_despite_drbd(&self, system: &dyn System, name: &ResourceName) -> bool {
+        let disks = self.drbd.disks(system, &self.host);
+        self.drbd.is_consistent_but_newest(system, name)
+            || cut_links::is_unwritten(disks, self.left_behind(system), name)
     }
-    found
 }
 
 /// The own and the shared replicas of a domU, for [`DrbdState::add_generations`].

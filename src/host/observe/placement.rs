@@ -15,6 +15,7 @@ use crate::core::inventory::domu_of;
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::standby::describe::InOtherLists;
 use crate::core::storage::{all_resources_of, own_resources_of};
+use crate::core::stored::domu_list::KeptConfig;
 use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists, listed_homes};
 use crate::core::stored::notes::Takeover;
 use crate::core::stored::status_file::StateEntry;
@@ -160,6 +161,22 @@ impl HostState {
     pub(crate) fn own_list(&self, system: &dyn System) -> &DomuList {
         self.own_list
             .get_or_init(|| domu_lists::read_own(system).list)
+    }
+
+    /// The config of the domU in the last list of that peer.
+    pub(crate) fn config_kept_from(
+        &self,
+        system: &dyn System,
+        peer: &HostName,
+        domu: &DomuName,
+    ) -> Option<KeptConfig> {
+        let mut lists = self.received_lists(system).iter();
+        let (_, list) = lists.find(|(host, _)| host.same_host(peer))?;
+        let record = list.current_record(domu)?;
+        Some(KeptConfig {
+            version: record.config.clone()?,
+            resources: record.resources.clone(),
+        })
     }
 
     /// The lists that other hosts have sent. That of a host which is no longer in drbd.conf, as

@@ -7,6 +7,7 @@ use super::{PeerState, roles};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
+use crate::host::cut_links;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
 use crate::host::store::declared::LOST_REPLICAS;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
@@ -58,6 +59,7 @@ pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectErr
     declarations_in_force(context.system, &host_state.drbd);
     roles::note_without_domains(context.system, &host_state.drbd);
     forget_regained_replicas(context.system, &host_state.drbd);
+    cut_links::forget_lifted_marks(context.system, &host_state.drbd);
     Ok(host_state)
 }
 

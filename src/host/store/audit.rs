@@ -6,7 +6,7 @@
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::words::message::Message;
-use crate::host::outdated_data;
+use crate::host::left_behind;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::record::{Record, owners};
 use crate::host::store::{
@@ -54,7 +54,7 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     audit.check_records(domu_notes::FOLDER, ".json", domu_notes::record);
     audit.check_record(&FORMER_REPLICAS);
     audit.check_record(&LAST_PRIMARIES);
-    audit.check_record(&outdated_data::RECORD);
+    audit.check_record(&left_behind::RECORD);
     history::audit(&mut audit);
     maintenance::audit(&mut audit);
     audit.check_record(&rewritten_uuids::RECORD);

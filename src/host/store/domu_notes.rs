@@ -1,7 +1,7 @@
 //! Reads and writes the [`DomuNotes`] of this host: a small JSON file for each domU that has any.
 //!
-//! The notes hold the domU's stop mark, its takeover, which peer has sent its config, and its
-//! abandoned data: the data generations that a failover has left behind on a dead host. Marks and
+//! The notes hold the domU's stop mark, its takeover, which peer has sent its config, and what
+//! [`crate::host::left_behind::older_releases`] keeps there. Marks and
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
 //!
@@ -9,11 +9,9 @@
 //! fails, and other changes are dropped without an error; see [`update_with`].
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::stored::notes::{
-    AbandonedData, DataFork, DomuNotes, ReceivedConfig, StopMark, Takeover,
-};
+use crate::core::stored::notes::{DomuNotes, ReceivedConfig, StopMark, Takeover};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::names::DomuName;
 use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
 use crate::msg;
 use crate::system::System;
@@ -90,6 +88,13 @@ fn all(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
         .collect()
 }
 
+/// Like [`known`], for all domUs.
+pub(in crate::host) fn all_known(system: &dyn System) -> BTreeMap<DomuName, DomuNotes> {
+    let with_notes = |domu: DomuName| (domu.clone(), known(system, &domu));
+    let domus = owners(system, FOLDER, ".json").into_iter();
+    domus.map(with_notes).collect()
+}
+
 /// The domUs whose notes cannot be read.
 pub(crate) fn damaged(system: &dyn System) -> Vec<DomuName> {
     let mut domus = owners(system, FOLDER, ".json");
@@ -120,7 +125,7 @@ fn update(
 ///
 /// A file that cannot be read may have a mark that keeps the domU off. So it is replaced only by a
 /// change that sets a mark. Any other change goes only to its duplicate.
-fn update_with(
+pub(in crate::host) fn update_with(
     system: &dyn System,
     domu: &DomuName,
     if_full: IfFull,
@@ -265,85 +270,4 @@ pub(super) fn set_received_config(
     config: Option<ReceivedConfig>,
 ) -> Result<(), Message> {
     update(system, domu, |notes| notes.config = config)
-}
-
-// Abandoned data. It is called *old data* when a disk of the domU turns out to hold it.
-
-/// Notes which data a failover leaves behind.
-pub(crate) fn save_abandoned_data(
-    system: &dyn System,
-    domu: &DomuName,
-    abandoned: AbandonedData,
-) -> Result<(), Message> {
-    update_with(system, domu, IfFull::KeepTwice, |notes| {
-        notes.add_abandoned_data(abandoned)
-    })
-}
-
-/// Like `save_abandoned_data`, for old data that another host has reported. It is saved here too,
-/// because that host may not answer at the next start. An error is only logged.
-pub(crate) fn save_reported_abandoned_data(
-    system: &dyn System,
-    domu: &DomuName,
-    old: &AbandonedData,
-) {
-    system.log_error(save_abandoned_data(system, domu, old.clone()));
-}
-
-/// Forgets the abandoned data of one resource, because no disk has it any more. An error is only
-/// logged.
-pub(in crate::host) fn forget_abandoned_data_of(
-    system: &dyn System,
-    domu: &DomuName,
-    resource: &ResourceName,
-) {
-    let forget = |notes: &mut DomuNotes| {
-        notes.abandoned.retain(|old| old.resource != *resource);
-        notes.forks.retain(|it| it.common.resource != *resource);
-    };
-    system.log_error(update(system, domu, forget));
-}
-
-/// Forgets all abandoned data, because the operator has had the domU started on it.
-pub(in crate::host) fn forget_all_abandoned_data(
-    system: &dyn System,
-    domu: &DomuName,
-) -> Result<(), Message> {
-    update(system, domu, |notes| {
-        notes.abandoned.clear();
-        notes.forks.clear();
-    })?;
-    record(domu).forget_lost_change(system);
-    Ok(())
-}
-
-pub(in crate::host) fn with_abandoned_data(system: &dyn System) -> Vec<DomuName> {
-    let mut domus = owners(system, FOLDER, ".json");
-    domus.retain(|domu| !known(system, domu).abandoned.is_empty());
-    domus
-}
-
-pub(in crate::host) fn all_abandoned_data(system: &dyn System) -> Vec<AbandonedData> {
-    owners::<DomuName>(system, FOLDER, ".json")
-        .iter()
-        .flat_map(|domu| known(system, domu).abandoned)
-        .collect()
-}
-
-/// An error is only logged.
-pub(in crate::host) fn set_fork(
-    system: &dyn System,
-    domu: &DomuName,
-    resource: &ResourceName,
-    fork: Option<DataFork>,
-) {
-    let forks = known(system, domu).forks;
-    if forks.into_iter().find(|it| it.common.resource == *resource) == fork {
-        return;
-    }
-    let saved = update_with(system, domu, IfFull::KeepTwice, |notes| {
-        notes.forks.retain(|it| it.common.resource != *resource);
-        notes.forks.extend(fork);
-    });
-    system.log_error(saved);
 }

@@ -11,6 +11,7 @@ use crate::core::words::advice::{self, Advice};
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
 use crate::host::disk_doubts;
+use crate::host::left_behind::{self, Disks};
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
 use crate::host::start_facts;
@@ -22,6 +23,7 @@ use crate::msg;
 use crate::system::System;
 use crate::xen;
 use crate::xen::store::{Backend, BackendWithState};
+use std::slice;
 
 /// The placeholder in advice for a guest whose name is unknown, as with pygrub, or is no
 /// [`DomuName`].
@@ -180,23 +182,23 @@ impl<'a> NewDisk<'a> {
         target.is_ok_and(|(name, _)| name == *self.resource.name())
     }
 
-    /// The doubt that the resource holds data which a failover has abandoned. Only a new start is
+    /// The doubt that the resource holds old data. Only a new start is
     /// checked. For the other reasons the resource is in use already, here or on the source of a
     /// migration.
     fn old_data_doubt(&self, domu: &DomuName, reason: AttachReason) -> Option<DiskDoubt> {
         if reason != AttachReason::Start {
             return None;
         }
-        let (replica, config) = (&self.resource.replica, &self.resource.configured);
-        // This script asks no other host, so only the notes of this one count.
-        let snapshots_of_others = &[];
-        disk_doubts::old_data_doubt_of(
-            self.system,
-            &Default::default(),
-            domu,
-            replica,
-            config,
-            snapshots_of_others,
-        )
+        let us = hostname::host(self.system).ok()?;
+        let disks = Disks {
+            system: self.system,
+            us: &us,
+            configured: slice::from_ref(&self.resource.configured),
+            replicas: slice::from_ref(&self.resource.replica),
+            metadata: &Default::default(),
+        };
+        // This script asks no other host, so only the record of this one counts.
+        let record = left_behind::read(self.system);
+        disk_doubts::old_data_doubt(disks, &record, domu, self.resource.name())
     }
 }

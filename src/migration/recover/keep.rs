@@ -11,6 +11,7 @@ use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::unfinished_move;
 use crate::core::migration::split_brain::keep::{self, DrbdStep, KeepPlan};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::left_behind::{Entry, EntryCause, LeftBehind};
 use crate::core::words::advice::{Advice, Note, keep_command};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, combined_exit, failed};
@@ -19,6 +20,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join
 use crate::drbd::messages;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
+use crate::host::left_behind::{older_releases, own_notes};
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -232,7 +234,11 @@ impl SplitRepair<'_> {
             let what = msg!("{} has not answered, or lacks its disks", self.keeper);
             return Err(Note::new(what, [OwnCommand::Where(&domu.name).as_see()]));
         };
-        let plan = keep::plan(keeper, ends)?;
+        let mut record = LeftBehind::default();
+        for end in ends {
+            record.merge(&older_releases::in_snapshot(end));
+        }
+        let plan = keep::plan(keeper, ends, &record)?;
         // A move disconnects the only current copy on purpose.
         for discard in plan.discards.iter().filter(|it| it.written_kib != Some(0)) {
             for inventory in self.fleet.inventories() {
@@ -282,6 +288,12 @@ impl SplitRepair<'_> {
             ];
             let what = msg!("DRBD {} has not connected.", left[0].resource);
             return Err(Failure::of_note(Exit::Failed, Note::new(what, advice)));
+        }
+        // From now on, equal disks have the keeper's data.
+        if plan.loss.is_none() {
+            let left = plan.left_by_failovers.iter().cloned();
+            let accepted = left.map(|it| Entry::new(EntryCause::Accepted, it));
+            own_notes::note_all(self.context.system, accepted.collect()).map_err(failed)?;
         }
         let is_idle = |ends: &[DomuSnapshot]| {
             !ends

@@ -73,6 +73,8 @@ pub(crate) fn receive_list(
         peer,
         previous_list: domu_lists::read_received(system, peer).unwrap_or_default(),
     };
+    let disks = host_state.drbd.disks(system, &host_state.host);
+    disks.learn([(peer, transfer.left_behind.clone())]);
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
     roles::note(system, &host_state);

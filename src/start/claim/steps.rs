@@ -65,20 +65,21 @@ impl Claim<'_> {
             }
             // The domU that another process has created is using the disks.
             ClaimStep::Demote if self.name_taken => {}
-            ClaimStep::Demote => self.demote_all()?,
+            ClaimStep::Demote => {
+                self.demote_all()?;
+                let (us, drbd) = (&self.host_state.host, &self.host_state.drbd);
+                cut_links::tell_of_rollback(system, us, drbd, self.permit.to_outdate());
+            }
             ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
         }
         Ok(None)
     }
 
-    /// Makes true what [`Proof::OutdatedOverSsh`] rests on.
+    /// Makes true what the permit assumes of the hosts that only ssh reaches.
     fn outdate_absent_peers(&self, step: ClaimStep) -> Result<(), Message> {
-        let proofs = self.permit.proofs().iter();
-        let cut_off = proofs.filter(|(_, proof)| *proof == Proof::OutdatedOverSsh);
-        let names = Vec::from_iter(cut_off.map(|(name, _)| name.clone()));
         let (us, drbd) = (&self.host_state.host, &self.host_state.drbd);
         let needs_bid = step == ClaimStep::SetFencing;
-        cut_links::outdate_for_claim(self.system, us, drbd, &names, needs_bid)
+        cut_links::outdate_for_claim(self.system, us, drbd, self.permit.to_outdate(), needs_bid)
     }
 
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {

@@ -59,12 +59,11 @@ impl MissingHosts<'_> {
 
     /// The domUs that a failover for these hosts does not start, which includes Pacemaker's.
     fn left_down(&self, dead: &[HostName]) -> Vec<DomuName> {
-        let domus = self.domus.iter().filter(|domu| domu.is_orphan(dead));
-        let (clustered, others): (Vec<_>, Vec<_>) = domus
-            .cloned()
-            .partition(|domu| self.cluster_domus.contains(&domu.name));
-        let mut left = self.fleet.domus_left_down(&others, dead);
-        left.extend(Orphans::of(&clustered, dead).down_domus().cloned());
+        let (orphans, plan) = self.foresee(dead);
+        let mut left = self.fleet.left_down_by(orphans, &plan);
+        let domus = self.domus.iter();
+        let clustered = domus.filter(|domu| self.cluster_domus.contains(&domu.name));
+        left.extend(Orphans::of(clustered, dead).down_domus().cloned());
         left
     }
 

@@ -20,6 +20,8 @@ use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::power_tab;
 use crate::msg;
 use crate::system::System;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 /// The most hosts that get a line each for the orphans that can start there.
 const MAX_LINES_OF_HOSTS: usize = 4;
@@ -32,6 +34,8 @@ pub(super) struct MissingHosts<'a> {
     cluster_domus: ExternallyManagedDomus,
     /// The hosts that this one can switch off.
     switched_hosts: Vec<HostName>,
+    /// The failover of each set of dead hosts, which is planned only once.
+    foreseen: RefCell<BTreeMap<Vec<HostName>, (Orphans, RoomPlan)>>,
 }
 
 impl<'a> MissingHosts<'a> {
@@ -50,6 +54,7 @@ impl<'a> MissingHosts<'a> {
         let switched_hosts = power_tab::read(system).unwrap_or_default().hosts();
         MissingHosts {
             switched_hosts,
+            foreseen: RefCell::default(),
             fleet,
             domus,
             cluster_domus,
@@ -135,18 +140,23 @@ impl<'a> MissingHosts<'a> {
     /// The domUs that would be down if the host were dead, sorted by what a failover does with
     /// them, and its plan. Pacemaker's are left out.
     fn orphans_if_dead(&self, dead: &HostName) -> (Orphans, RoomPlan) {
-        let domus = self
-            .domus
-            .iter()
-            .filter(|domu| !self.cluster_domus.contains(&domu.name));
-        let dead = std::slice::from_ref(dead);
-        let (mut orphans, plan) = self.fleet.foresee_failover(domus, dead);
+        let (mut orphans, plan) = self.foresee(std::slice::from_ref(dead));
         for orphan in &mut orphans.to_start {
             if let Some(host) = plan.host_of(&orphan.domu) {
                 orphan.start_on = Some(host.clone());
             }
         }
         (orphans, plan)
+    }
+
+    fn foresee(&self, dead: &[HostName]) -> (Orphans, RoomPlan) {
+        let domus = self.domus.iter();
+        let domus = domus.filter(|domu| !self.cluster_domus.contains(&domu.name));
+        let mut foreseen = self.foreseen.borrow_mut();
+        let known = foreseen.entry(dead.to_vec());
+        known
+            .or_insert_with(|| self.fleet.foresee_failover(domus, dead))
+            .clone()
     }
 
     /// The advice for the case that the host is dead: what becomes of its domUs, the commands that
@@ -243,7 +253,12 @@ impl<'a> MissingHosts<'a> {
             if let Some(domus) = orphan_names(orphans, |orphan| orphan.is_ready_on(host)) {
                 lines.push(msg!("Can start on {}: {}", host, domus));
             }
-            if let Some(domus) = orphan_names(orphans, |orphan| orphan.may_be_old_on(host)) {
+            let is_old = |it: &Orphan| it.may_be_old_on(host) && it.is_certainly_old();
+            if let Some(domus) = orphan_names(orphans, is_old) {
+                lines.push(msg!("Can start on {} with old data: {}", host, domus));
+            }
+            let is_uncertain = |it: &Orphan| it.may_be_old_on(host) && !it.is_certainly_old();
+            if let Some(domus) = orphan_names(orphans, is_uncertain) {
                 lines.push(msg!(
                     "Can start on {} with data that may be old: {}",
                     host,

@@ -17,7 +17,7 @@ use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::replication::shared::how_to_prepare;
-use crate::core::stored::notes::AbandonedData;
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -232,7 +232,7 @@ impl<'a> Domu<'a> {
 
     /// The record of the old data that a disk of the domU holds, if one does. That is the data
     /// which a host had when it was declared dead, and which the failover has left behind.
-    pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
+    pub(crate) fn old_data(&self) -> Option<&'a OldGeneration> {
         let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         snapshots.find_map(|snapshot| snapshot.old_data.first())
     }

@@ -31,9 +31,12 @@ impl<'a> Domu<'a> {
 
     fn stop_without_link(&self, on: &DomuOnHost<'a>) -> Problem {
         for other in &self.hosts {
-            for disk in other.disks.iter().filter(|it| has_lost_its_data(it)) {
+            for disk in other.disks.iter().filter(|it| it.has_failed()) {
                 let link = on.disk(disk.name()).and_then(|it| it.link_to(other.host));
-                if link.is_some_and(|it| !it.is_connected()) {
+                let record = self.fleet.map(|it| &it.here.left_behind);
+                let mut noted = record.iter().flat_map(|it| it.entries_of(disk.name()));
+                let is_behind = noted.any(|it| it.data.host.same_host(other.host));
+                if link.is_some_and(|it| !it.is_connected()) && !is_behind {
                     let why = objection_to_lost_disk(&self.name, disk.name(), other.host);
                     let what = msg!("stopped, and cannot start: {}", why.what);
                     return Problem::CannotStart(Note::new(what, why.advice));
@@ -228,10 +231,6 @@ impl<'a> Domu<'a> {
     }
 }
 
-fn has_lost_its_data(disk: &DiskOnHost<'_>) -> bool {
-    disk.has_failed() && disk.replica.has_lost_its_data()
-}
-
 /// Whether `other` could outdate its replica of `disk` for the host of `on`, or has no data.
 fn gives_way(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
     let Some(theirs) = other.disk(disk.name()) else {
@@ -241,7 +240,7 @@ fn gives_way(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>)
         && theirs
             .configured
             .is_some_and(|it| can_show_age(theirs.replica, it, on.host));
-    is_trying_to_reach(other, on, disk) && (can_be_outdated || has_lost_its_data(theirs))
+    is_trying_to_reach(other, on, disk) && (can_be_outdated || theirs.has_failed())
 }
 
 /// Whether `other` is trying to connect its replica of `disk` to the host of `on`.

@@ -15,12 +15,14 @@
 //! either, but they may still be running domUs.
 
 mod case;
+mod cut_off;
 mod lists;
 mod plan;
 mod room;
 mod start_host;
 
-pub(crate) use plan::PlanLimits;
+pub(crate) use cut_off::AskedFor;
+pub(crate) use plan::{Consent, PlanLimits};
 pub(crate) use room::RoomPlan;
 pub use start_host::Orphan;
 

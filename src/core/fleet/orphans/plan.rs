@@ -14,14 +14,39 @@ use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, add_missing};
 use crate::msg;
 
+/// The domUs that may start on data that is old, or may be.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Consent {
+    /// `--accept-old-data`.
+    All,
+    /// Those that a question has called old, and to which a person has said yes.
+    Named(Vec<DomuName>),
+}
+
+impl Consent {
+    pub(crate) const NONE: Consent = Consent::Named(Vec::new());
+
+    pub(crate) fn covers(&self, domu: &DomuName) -> bool {
+        match self {
+            Consent::All => true,
+            Consent::Named(domus) => domus.contains(domu),
+        }
+    }
+
+    pub(crate) fn add(&mut self, more: &[DomuName]) {
+        if let Consent::Named(domus) = self {
+            add_missing(domus, more.iter().cloned());
+        }
+    }
+}
+
 /// What the plan may and may not do.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct PlanLimits<'a> {
-    /// A domU may start on data that may be old.
-    pub accepts_old_data: bool,
+    pub consent: &'a Consent,
     /// These starts have been tried, and are not planned again.
     pub tried: &'a [(DomuName, HostName)],
     /// The host that carries the plan out. Of equal hosts, one that it can command is preferred.
@@ -38,7 +63,7 @@ impl Fleet {
     ) -> RoomPlan {
         let mut requests = Vec::new();
         for domu in domus {
-            let mut hosts = domu.hosts_that_would_start(dead, limits.accepts_old_data);
+            let mut hosts = domu.hosts_that_would_start(dead, limits.consent.covers(&domu.name));
             hosts.retain(|host| !limits.tried.contains(&(domu.name.clone(), host.clone())));
             // If no host seems fit, one of them tries, and then says why it has failed.
             if !hosts.iter().all(|host| domu.would_fail_to_boot_on(host)) {
@@ -72,8 +97,9 @@ impl Fleet {
             }
         }
         let limits = PlanLimits {
-            accepts_old_data: true,
-            ..PlanLimits::default()
+            consent: &Consent::All,
+            tried: &[],
+            commanded_from: None,
         };
         (orphans, self.plan_failover(domus, dead, limits))
     }
@@ -81,12 +107,30 @@ impl Fleet {
     /// Those of `domus` that are down, and that a failover is known not to start. Advice excepts
     /// them, so that it promises only what the command will do.
     pub(crate) fn domus_left_down(&self, domus: &[Domu<'_>], dead: &[HostName]) -> Vec<DomuName> {
-        let (mut orphans, plan) = self.foresee_failover(domus, dead);
+        let (orphans, plan) = self.foresee_failover(domus, dead);
+        self.left_down_by(orphans, &plan)
+    }
+
+    /// The same for a failover that has been foreseen already.
+    pub(crate) fn left_down_by(&self, mut orphans: Orphans, plan: &RoomPlan) -> Vec<DomuName> {
         // Only the failover prints the command for a domU that may have been stopped on purpose.
         orphans.maybe_kept_off.clear();
-        let mut left = orphans.left_down_by(&plan);
+        let mut left = orphans.left_down_by(plan);
         left.retain(|domu| !self.may_get_config(domu));
         left
+    }
+
+    /// Splits domUs whose data may be old into those that are known to lack writes, and the others.
+    pub(crate) fn old_and_uncertain(&self, names: &[DomuName]) -> (Vec<DomuName>, Vec<DomuName>) {
+        let (mut old, mut uncertain) = (Vec::new(), Vec::new());
+        for domu in self.domus_named(names) {
+            if domu.to_orphan().is_certainly_old() {
+                old.push(domu.name);
+            } else {
+                uncertain.push(domu.name);
+            }
+        }
+        (old, uncertain)
     }
 
     /// Whether a survivor has the domU in a list, and no config. A failover then makes a copy.

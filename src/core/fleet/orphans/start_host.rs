@@ -57,6 +57,11 @@ impl Orphan {
         self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_none()
     }
 
+    /// Whether its data is known to lack writes, which is more than that it may.
+    pub(crate) fn is_certainly_old(&self) -> bool {
+        OldData::of(self.maybe_old_disk_state.as_ref()) == OldData::Outdated
+    }
+
     /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host) && self.maybe_old_disk_state.is_some()
@@ -169,6 +174,7 @@ impl Domu<'_> {
         let own = inventory.failover_refusals.get(&self.name);
         own.map(StoredNote::to_note)
             .or_else(|| self.objection_by_notes_of_others(host))
+            .or_else(|| self.objection_by_cut_off_hosts(host))
     }
 }
 

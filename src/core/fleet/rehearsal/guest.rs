@@ -96,6 +96,13 @@ impl RehearsedGuest<'_, '_> {
                 .all(|disk| disk.replica.is_up_to_date());
         if is_planned || is_advised {
             self.outcome_of_start(survivor)
+        } else if plan
+            .skipped
+            .iter()
+            .any(|(it, _)| it.start_on.as_ref() == Some(survivor.host))
+            && let Some(why) = orphan.objection_by_cut_off_hosts(survivor.host)
+        {
+            SurvivorOutcome::Fails(FailoverObstacle::CutOff(survivor.host.clone(), why.what))
         } else {
             self.outcome_without_start(plan, survivor)
         }

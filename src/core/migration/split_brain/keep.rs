@@ -6,8 +6,10 @@
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
 use super::{are_unrelated, is_connected};
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
+use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
@@ -46,6 +48,8 @@ pub(crate) struct KeepPlan {
     pub warnings: Vec<Message>,
     /// One of several disks has lost the wanted data already.
     pub loss: Option<Message>,
+    /// What failovers have left behind on the keeper, and a success takes back.
+    pub left_by_failovers: Vec<OldGeneration>,
 }
 
 impl DrbdStep {
@@ -204,9 +208,18 @@ impl Discard {
 }
 
 /// Every replica is a loser, unless it is connected to the keeper and has its generation.
-pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
+/// `record` is that of all `ends`.
+pub(crate) fn plan(
+    keeper: &DomuSnapshot,
+    ends: &[DomuSnapshot],
+    record: &LeftBehind,
+) -> Result<KeepPlan, Note> {
     check_is_not_shared(ends)?;
     let mut plan = KeepPlan::default();
+    let on_keeper = record
+        .of_failovers()
+        .filter(|it| it.host.same_host(&keeper.host));
+    plan.left_by_failovers = on_keeper.cloned().collect();
     let (mut leaves, mut connects) = (Vec::new(), Vec::new());
     let mut without_own_data = Vec::new();
     for kept in &keeper.replicas {
@@ -257,14 +270,15 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
         let mut discards = plan.discards.iter();
         let are_all_equal = discards.all(|it| without_own_data.contains(&&it.resource));
         // Equal disks do not show who has overwritten whom. A failover has noted whom it has left.
-        let mut abandoned = ends.iter().flat_map(DomuSnapshot::abandoned_data);
-        if abandoned.any(|it| it.host.same_host(&keeper.host)) {
+        if !plan.left_by_failovers.is_empty() {
             if are_all_equal {
-                return Err(Note::new(loss, [Advice::recover(&keeper.domu)]));
+                let is_apart = !plan.discards.is_empty();
+                let connect = is_apart.then(|| Advice::recover(&keeper.domu));
+                return Err(Note::new(loss, connect));
             }
             plan.warnings.push(msg!("WARNING: {}", loss.clone()));
             plan.loss = Some(loss);
-        } else if are_all_equal {
+        } else if are_all_equal && !plan.discards.is_empty() {
             plan.warnings.push(describe_no_choice(&keeper.domu));
         }
     }
@@ -280,7 +294,7 @@ pub(crate) fn plan(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<KeepP
     Ok(plan)
 }
 
-/// Whether all losers have the keeper's generation, as after a third replica has overwritten it.
+/// Whether all others have the keeper's generation, as after a third replica has overwritten it.
 fn has_no_data_of_its_own(
     keeper: &DomuSnapshot,
     kept: &ResourceSnapshot,
@@ -294,7 +308,7 @@ fn has_no_data_of_its_own(
     let losers = Vec::from_iter(ends.iter().filter(|end| is_loser(keeper, kept, end)));
     kept.configured.has_three_disks()
         && keeper.domains.is_empty()
-        && !losers.is_empty()
+        && !is_resyncing(&kept.replica)
         && losers.into_iter().all(is_equal)
 }
 

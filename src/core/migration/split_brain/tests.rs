@@ -43,7 +43,7 @@ fn the_host_without_the_domu_discards_its_changes() {
 #[test]
 fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
     let losers = |ends: &[DomuSnapshot; 2], keeper: usize| {
-        let plan = keep::plan(&ends[keeper], ends).ok()?;
+        let plan = keep::plan(&ends[keeper], ends, &Default::default()).ok()?;
         Some(Vec::from_iter(
             plan.discards.iter().map(|it| it.loser.to_string()),
         ))
@@ -51,7 +51,10 @@ fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
     let ends = <[DomuSnapshot; 2]>::from(two());
     assert_eq!(losers(&ends, 0), Some(vec!["dom0-b".to_string()]));
     assert_eq!(losers(&ends, 1), None, "the domU runs on dom0-a");
-    assert!(keep::plan(&ends[0], &ends[..1]).is_err(), "not seen");
+    assert!(
+        keep::plan(&ends[0], &ends[..1], &Default::default()).is_err(),
+        "not seen"
+    );
 
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
     let cases: [Spoil; 5] = [

@@ -34,21 +34,27 @@ pub(crate) fn option_changes(
     proof: Proof,
 ) -> Option<Vec<OptionChange>> {
     let replica = &resource.replica;
-    let mut absent = links(replica, Some(&resource.configured));
-    absent.retain(|link| !link.is_connected());
+    let links = links(replica, Some(&resource.configured));
+    let is_only_consistent = replica.may_be_newest() && !replica.is_up_to_date();
     resource.option_changes(|peer_name, current| {
-        let absent_link = match peer_name {
-            Some(name) => absent
+        let link = match peer_name {
+            Some(name) => links
                 .iter()
                 .find(|link| link.peer.is_some_and(|peer| peer.name == name)),
             // One set of options for the whole resource. They are read for each connection only if
             // DRBD 9 has more than two hosts, so here there is just one peer.
-            None => absent.first(),
+            None => links.iter().find(|it| !it.is_connected()),
         };
-        match absent_link {
-            Some(link) if lifts_fencing(proof) => {
+        match link {
+            Some(link) if !link.is_connected() && lifts_fencing(proof) => {
                 options_towards_absent_peer(current, replica, link)
             }
+            // Fencing towards it would keep the disk here Consistent, even as a Primary beside an
+            // UpToDate one (`drbd_state.c`, `may_be_up_to_date`).
+            Some(link) if link.has_lost_its_disk() && is_only_consistent => Options {
+                fencing: Fencing::DontCare,
+                ..options_during_claim(current, proof)
+            },
             _ => options_during_claim(current, proof),
         }
     })

@@ -49,16 +49,17 @@ impl Proof {
         matches!(self, Proof::DeadPeers | Proof::DeclaredDeadEarlier)
     }
 
-    /// Like [`Proof::allows_force`]. Besides, `failover DOMU` gives up what only the lost disk of a
-    /// connected peer may have, for which DRBD 9 keeps the disk here Consistent or Outdated.
+    /// Like [`Proof::allows_force`]. Besides, DRBD 9 keeps the disk here Consistent or Outdated
+    /// beside the lost disk of a connected peer. `failover DOMU` gives up what only that may have, and
+    /// the gate permits another start only if it has nothing.
     pub(crate) fn allows_force_on(self, replica: Option<&Replica>, cause: StartCause) -> bool {
         let waits_for_lost_disk = |it: &Replica| {
             it.better_peer().is_none()
                 && !it.is_up_to_date()
                 && it.uncompared_peer_volume().is_some()
         };
-        self.allows_force()
-            || (cause == StartCause::Failover && replica.is_some_and(waits_for_lost_disk))
+        let may_go_without_it = cause == StartCause::Failover || cause.may_outdate_peers();
+        self.allows_force() || (may_go_without_it && replica.is_some_and(waits_for_lost_disk))
     }
 
     /// Whether the proof covers only the peers that were absent when it was made, so that no

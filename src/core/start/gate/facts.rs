@@ -7,11 +7,11 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::outlived::OutlivedDisk;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
+use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -52,8 +52,8 @@ pub struct StartFacts<'a> {
     pub trust_quorum: bool,
     /// The peers of its disks that an operator has declared dead.
     pub dead_peers: &'a [DiskDeclaration],
-    /// The failed disks of peers that its guest has outlived here.
-    pub outlived_peer_disks: &'a [OutlivedDisk],
+    /// The failed disks of peers that its guest has outlived.
+    pub outlived_peer_disks: &'a [OldGeneration],
 
     // What else may forbid the start.
     /// Why this host takes no domUs: it is in maintenance, or shuts down. `None`: it takes

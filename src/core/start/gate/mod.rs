@@ -32,13 +32,14 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, advice_to_demote};
 use crate::core::start::{
-    Decision, DiskDoubt, NoStartReason, StartCause, doubts, elsewhere, local_disks, shared, visit,
+    Decision, DiskDoubt, NoStartReason, StartCause, absent, doubts, elsewhere, local_disks, shared,
+    visit,
 };
 use crate::core::storage::{self, own_resources_of, shared_resources_of};
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The permission for one start. Only [`may_start`] makes one.
@@ -48,6 +49,7 @@ pub struct Permit {
     proofs: Vec<(ResourceName, Proof)>,
     shared_proofs: Vec<(ResourceName, Proof)>,
     dead_peers: Vec<DiskDeclaration>,
+    to_outdate: Vec<(ResourceName, HostName)>,
     doubts: Vec<DiskDoubt>,
     evidence: Message,
 }
@@ -71,6 +73,17 @@ impl Permit {
     /// The declarations of dead hosts on which the proofs rest ([`Proof::DeclaredDeadEarlier`]).
     pub(crate) fn dead_peers(&self) -> &[DiskDeclaration] {
         &self.dead_peers
+    }
+
+    /// The replicas that the claim must have outdated over ssh, each with its host.
+    pub(crate) fn to_outdate(&self) -> &[(ResourceName, HostName)] {
+        &self.to_outdate
+    }
+
+    /// Adds to those. A failover asks the other hosts itself, so the gate does not know of them.
+    pub(crate) fn after_outdating(mut self, more: &[(ResourceName, HostName)]) -> Permit {
+        self.to_outdate.extend_from_slice(more);
+        self
     }
 
     /// The doubts in spite of which the domU starts.
@@ -301,7 +314,15 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         let relied_on = (dead.resource.clone(), Proof::DeclaredDeadEarlier);
         proofs.contains(&relied_on) || shared_proofs.contains(&relied_on)
     });
+    let mut to_outdate = Vec::new();
+    for (name, proof) in &proofs {
+        if matches!(proof, Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh) {
+            let hosts = absent::hosts_to_outdate(facts, name).into_iter();
+            to_outdate.extend(hosts.map(|host| (name.clone(), host)));
+        }
+    }
     Ok(Permit {
+        to_outdate,
         cause: facts.cause,
         proofs,
         shared_proofs,

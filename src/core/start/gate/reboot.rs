@@ -54,6 +54,7 @@ pub(super) fn permit(facts: &StartFacts<'_>) -> Option<Permit> {
         proofs: Vec::new(),
         shared_proofs: Vec::new(),
         dead_peers: Vec::new(),
+        to_outdate: Vec::new(),
         doubts: Vec::new(),
         evidence: msg!("its disks have stayed Primary here"),
     })

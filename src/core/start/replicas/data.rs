@@ -8,7 +8,7 @@ use crate::core::drbd::outdating::objection_to_uncompared_disk;
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
-use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
+use crate::core::start::{StartCause, StartFacts, absent, shared};
 use crate::core::words::advice::{Advice, Note};
 use crate::msg;
 
@@ -21,9 +21,11 @@ pub(super) fn check_current(
 ) -> Result<(), Note> {
     // In the rollback of a cold move, a failed disk is judged as UpToDate if a peer has its data.
     let mut as_judged = claim::replica_for_start(replica, facts.cause);
-    // DRBD calls a disk only Consistent if an absent peer may have newer data. But these proofs
-    // hold only if the generations show that it has none, so the disk is judged as UpToDate.
-    if matches!(proof, Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh) {
+    // DRBD calls a disk only Consistent if an absent or failed disk may have newer data. But their
+    // verdicts must show that they have none, so the disk is judged as UpToDate.
+    if matches!(proof, Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh)
+        || (facts.cause.may_outdate_peers() && replica.uncompared_peer_volume().is_some())
+    {
         as_judged = absent::with_consistent_as_up_to_date(as_judged);
     }
     if let Some(objection) = objection_to_data(&as_judged, configured, facts) {
@@ -74,11 +76,13 @@ fn objection_to_unattached_peer_disk(
     if facts.cause.is_cold_move() {
         return None;
     }
-    let (peer, volume) = replica.uncompared_peer_volume()?;
-    // This host has recorded that the guest ran on here after the peer's disk had failed.
-    if outlived::is_peer_disk_older(facts, replica, configured) {
-        return None;
-    }
+    let mut open = replica.clone();
+    open.peers.retain(|peer| {
+        let link = DrbdLink::of(peer, Some(configured));
+        !link.has_lost_its_disk()
+            || !absent::verdict(facts, &replica.resource, &link).allows_start()
+    });
+    let (peer, volume) = open.uncompared_peer_volume()?;
     let host = DrbdLink::of(peer, Some(configured)).display_name();
     let mut note = objection_to_uncompared_disk(facts.domu, &replica.resource, &host, &volume.disk);
     if check_usable(replica).is_err() {

@@ -9,7 +9,6 @@
 //! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
 //! drbd.conf says about it.
 
-mod cut_off;
 mod data;
 mod next_step;
 mod peers;
@@ -54,9 +53,13 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
     // A start may go without absent peers in a few cases, such as when they count as dead. In all
     // others, DRBD's view of the peers decides.
     let proof = match absent::proof_despite_absent_peers(facts, replica, configured) {
+        // No replica is outdated for a start that DRBD's own view allows.
+        Some(over_ssh @ Proof::OutdatedOverSsh) => {
+            proof_by_peers(facts, replica, configured).unwrap_or(over_ssh)
+        }
         Some(proof) => proof,
         None => proof_by_peers(facts, replica, configured)
-            .or_else(|objection| cut_off::proof(facts, replica, configured, objection))?,
+            .map_err(|why| absent::objection_by_answers(facts, name).unwrap_or(why))?,
     };
     data::check_current(facts, replica, configured, proof)
         .map_err(|objection| next_step::add_to(objection, facts, replica, configured))?;

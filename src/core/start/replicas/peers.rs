@@ -118,7 +118,9 @@ pub(in crate::core::start) fn objection_to_peer(
                 return objection_to_answering_peer(there, name);
             }
             // If the peer was declared dead and that no longer counts, the objection says why.
-            let what = absent::why_declaration_has_lapsed(facts, name, &link)
+            let what = absent::declarations(facts, name, &link)
+                .first()
+                .and_then(|dead| dead.check_still_counts().err())
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
             Note::new(what, [advice_to_fail_over(facts, &host)])
         }

@@ -10,6 +10,7 @@
 use super::{is_rollback_from, leads_to_this_host};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::replication::absent_host::RunsGuest;
 use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
@@ -80,11 +81,17 @@ fn proof_by_peers(
     }
     // An absent host without a disk has no data of its own. It can only write to the disk of a
     // third host, and `check_no_writes_missed` looks for that in the third host's answer.
-    let mut with_disk = links.iter().filter(|link| !link.is_diskless);
-    let Some(absent_link) = with_disk.find(|link| !link.is_connected()) else {
+    let mut absent = links
+        .iter()
+        .filter(|it| !it.is_diskless && !it.is_connected());
+    let Some(absent_link) = absent.clone().next() else {
         return Ok(Proof::PeersWithoutData);
     };
-    if absent::are_absent_hosts_confirmed_dead(facts, &replica.resource, &links) {
+    // No promotion follows that an Outdated mark would protect, so only death counts. Pacemaker has
+    // its own rules for that.
+    let is_dead =
+        |link| absent::verdict(facts, &replica.resource, link).runs_guest == RunsGuest::Dead;
+    if !facts.cause.is_for_cluster() && absent.all(is_dead) {
         return Ok(Proof::DeclaredDeadEarlier);
     }
     Err(objection_to_absent_host(facts, replica, file, absent_link))

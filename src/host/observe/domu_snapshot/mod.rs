@@ -21,15 +21,16 @@ mod replicas;
 use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::core::snapshot::{Crash, DomuSnapshot};
 use crate::core::words::advice::Note;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
 use crate::drbd;
+use crate::host::left_behind;
+use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::observe::{details, generations};
-use crate::host::outdated_data;
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::{autostart_files, domu_notes};
 use crate::system::{Call, System};
@@ -198,24 +199,33 @@ impl HostState {
         }
     }
 
-    /// Adds what is known about a domU that does not run here: whether its disks have data that a
-    /// failover has abandoned, whether it is rebooting, and whether it was shut down at home.
+    /// Adds what is known about a domU that does not run here: whether its disks have old data,
+    /// whether it is rebooting, and whether it was shut down at home.
     fn add_why_not_running(
         &self,
         system: &dyn System,
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
-        let record = outdated_data::RECORD.read_whole(system);
+        let record = left_behind::RECORD.read_whole(system);
         let lost = domu_notes::why_incomplete(system, domu).map(Note::from);
         snapshot.lost_notes = record.err().or(lost).as_ref().map(StoredNote::of);
-        let mut outdated = outdated_data::RECORD.known_entries(system);
-        outdated.retain(|old| snapshot.any_replica(&old.resource).is_some());
-        snapshot.outdated_data = outdated;
+        let known = self.left_behind(system);
+        snapshot.left_behind = known.about(|name| snapshot.any_replica(name).is_some());
         // A command that holds the domU's lock may be changing its disks.
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
-            snapshot.old_data =
-                generations::old_data_of_domu(system, &self.drbd.metadata, snapshot);
+            // What cannot be read is left for a start to report.
+            let disks = self.drbd.disks(system, &self.host);
+            let shared = Vec::from_iter(
+                snapshot
+                    .shared_replicas
+                    .iter()
+                    .map(|it| &it.replica.resource),
+            );
+            let known = &snapshot.left_behind.clone().for_domu(domu, &shared);
+            let old_data =
+                |it: &ResourceSnapshot| disks.old_data(known, &it.replica.resource).ok()?;
+            snapshot.old_data = snapshot.all_replicas().filter_map(old_data).collect();
         }
         // A guest that reboots has no running domain for a moment, and must not count as stopped.
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl

@@ -139,6 +139,7 @@ impl HostStateCache {
             taken_over: Rc::default(),
             own_list: Rc::default(),
             received_lists: Rc::default(),
+            left_behind: Rc::default(),
             fqdn: Rc::default(),
             offers: OnceCell::new(),
             bridges: Rc::default(),

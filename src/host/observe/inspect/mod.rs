@@ -17,6 +17,7 @@ use crate::core::host_facts::network::Bridges;
 use crate::core::snapshot::{Offers, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::stored::domu_list::{DomuList, ReceivedLists};
+use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::notes::Takeover;
 use crate::core::stored::status_file::StateFile;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
@@ -78,6 +79,8 @@ pub(crate) struct HostState {
     pub(super) own_list: Rc<OnceCell<DomuList>>,
     /// The lists that other hosts have sent.
     pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
+    /// The record of the generations that were left behind.
+    pub(super) left_behind: Rc<OnceCell<LeftBehind>>,
 
     // The domains and their disks.
     /// The output of `xl list -l`.

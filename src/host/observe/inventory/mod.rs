@@ -14,6 +14,7 @@ use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::stored::status_file::{Moment, StateFile};
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::context::Context;
+use crate::host::cut_links;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
@@ -21,7 +22,6 @@ use crate::host::store::disk_jobs;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
-use crate::host::{cut_links, outdated_data};
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -79,27 +79,20 @@ pub(crate) fn take_inventory(
     });
     let mut taken_over = host_state.takeovers_in_force(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));
-    // The disks that DRBD calls only Consistent, although no absent host has newer data.
+    // The disks that DRBD does not call UpToDate, although no absent host has newer data.
     let resources = host_state
         .drbd
         .replicas
         .iter()
         .map(|replica| &replica.resource);
     let consistent_but_newest = resources
-        .filter(|name| {
-            needs_metadata(name) && host_state.drbd.is_consistent_but_newest(system, name)
-        })
+        .filter(|name| needs_metadata(name) && host_state.is_newest_despite_drbd(system, name))
         .cloned()
         .collect();
-    let noted = outdated_data::RECORD.known_entries(system);
-    let mut with_outdated_data = Vec::new();
-    for replica in &host_state.drbd.replicas {
-        if needs_metadata(&replica.resource)
-            && outdated_data::is_held_by(system, &host_state.drbd, replica, &noted)
-        {
-            with_outdated_data.push(replica.resource.clone());
-        }
-    }
+    let known = host_state.left_behind(system);
+    let disks = host_state.drbd.disks(system, &host_state.host);
+    let with_outdated_data = disks.with_old_data(known, needs_metadata);
+    let left_behind = known.about(|name| filter.has_resource(name));
     // The guests that run here on a shared resource which is not connected. The advice for a split
     // brain must spare them.
     let is_shared = |name: &ResourceName| {
@@ -179,6 +172,7 @@ pub(crate) fn take_inventory(
         taken_over,
         consistent_but_newest,
         with_outdated_data,
+        left_behind,
         guests_while_disconnected,
         bridges,
         received_lists,

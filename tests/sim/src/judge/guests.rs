@@ -234,14 +234,16 @@ fn mentions(said: &str, name: &str) -> bool {
     words.any(|word| word.trim_end_matches('.') == name)
 }
 
-/// The guests in each `WARNING: the data may be older than on HOSTS: GUEST, GUEST`, which comes
-/// before the question of a host's failover.
+/// The guests in each `WARNING: the data may be older than on HOSTS: GUEST, GUEST`, or `is older`,
+/// which comes before the question of a host's failover.
 fn guests_called_old(said: &str) -> Vec<&str> {
     let mut guests = Vec::new();
-    for warning in said
-        .split("WARNING: the data may be older than on ")
-        .skip(1)
-    {
+    for warning in said.split("WARNING: the data ").skip(1) {
+        if !warning.starts_with("is older than on ")
+            && !warning.starts_with("may be older than on ")
+        {
+            continue;
+        }
         let (_hosts, rest) = warning.split_once(": ").unwrap_or_default();
         for word in rest.split(' ') {
             guests.push(word.trim_end_matches(','));

@@ -5,7 +5,7 @@ use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::generation::DataGeneration;
-use xen_drbd::core::drbd::outdating::OutdateRequest;
+use xen_drbd::core::drbd::outdating::{OutdateKind, OutdateRequest};
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::start::claim::{Proof, check_after_promotion};
 use xen_drbd::core::words::names::HostName;
@@ -56,7 +56,11 @@ impl Decisions {
                     generation(request.current, request.bitmap),
                 )]
                 .into(),
-                has_bid: request.has_bid,
+                kind: if request.has_bid {
+                    OutdateKind::Bid
+                } else {
+                    OutdateKind::Older
+                },
             };
             let (replicas, files) = ([replica(view, &asker)], [file(&asker)]);
             sent.resources_to_outdate((&host, &asker), &replicas, &files, view.has_bid)

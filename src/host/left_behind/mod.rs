@@ -1,0 +1,173 @@
+//! Keeps this host's record of the generations that were left behind, and compares the disks here
+//! with it. [`crate::core::stored::left_behind`] has the rules.
+//!
+//! [`own_notes`] writes what this host sees and does, and [`older_releases`] is the edge to the
+//! formats that came before.
+
+pub(crate) mod older_releases;
+pub(crate) mod own_notes;
+
+use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::inventory::damage::OwnFile;
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::drbd::DrbdError;
+use crate::drbd::get_gi::ReadAhead;
+use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::system::System;
+
+pub(crate) const RECORD: Record<LeftBehind> = Record::new(
+    "/var/lib/xen-migrate/outdated.json",
+    Rules {
+        lock: Some("outdated"),
+        if_full: IfFull::KeepTwice,
+        audit: Some(OwnFile::OutdatedData),
+        damage: Damage::UsesDuplicate,
+    },
+);
+
+/// What can be read of the record. A permission also needs [`Record::read_whole`] to succeed.
+pub(crate) fn read(system: &dyn System) -> LeftBehind {
+    let mut record = RECORD.known_entries(system);
+    record.merge(&older_releases::read(system));
+    record
+}
+
+/// Most changes need only [`IfFull::SpareFile`]: after a reboot, DRBD or a peer tells them again.
+fn change(
+    system: &dyn System,
+    if_full: IfFull,
+    edit: impl FnOnce(&mut LeftBehind, Moment),
+) -> Result<(), Message> {
+    let in_notes = older_releases::read(system);
+    let mut ended = LeftBehind::default();
+    let saved = RECORD.update_with(system, if_full, |record| {
+        record.merge(&in_notes);
+        edit(record, Moment::from(system.now()));
+        ended = in_notes;
+        ended.retain(|entry| !record.contains(entry));
+    });
+    saved.and(older_releases::remove(system, &ended))
+}
+
+/// The replicas of this host, and the way to their metadata.
+#[derive(Clone, Copy)]
+pub(crate) struct Disks<'a> {
+    pub system: &'a dyn System,
+    pub us: &'a HostName,
+    pub configured: &'a [ResourceConfig],
+    pub replicas: &'a [Replica],
+    pub metadata: &'a ReadAhead,
+}
+
+impl<'a> Disks<'a> {
+    pub(crate) fn find(self, name: &ResourceName) -> Option<(&'a Replica, &'a ResourceConfig)> {
+        let replica = self.replicas.iter().find(|it| it.resource == *name);
+        replica.zip(self.configured.iter().find(|it| it.resource == *name))
+    }
+
+    /// The UUIDs of each volume. There are none without a disk.
+    fn uuids(self, name: &ResourceName) -> Result<Vec<VolumeUuids>, DrbdError> {
+        // `get-gi` is asked about a peer. Any will do, because the current UUIDs are the same.
+        match self.find(name) {
+            Some((replica, file))
+                if !replica.peers.is_empty()
+                    && !replica.volumes.iter().any(|it| it.disk.is_lost()) =>
+            {
+                self.metadata.uuids(self.system, file, &replica.peers[0])
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// The generation that this host has now.
+    pub(crate) fn current(self, name: &ResourceName) -> Option<OldGeneration> {
+        let volumes = self.uuids(name).ok().filter(|it| !it.is_empty())?;
+        Some(OldGeneration {
+            resource: name.clone(),
+            host: self.us.clone(),
+            uuids: BitmapUuids::of_current(&volumes),
+        })
+    }
+
+    /// Why the disk here has old data although DRBD does not show that. No program is run unless the
+    /// record has an old generation of the resource.
+    pub(crate) fn old_data(
+        self,
+        record: &LeftBehind,
+        name: &ResourceName,
+    ) -> Result<Option<OldGeneration>, DrbdError> {
+        // The target of a resync keeps its generation until that ends.
+        if record.old_generations(name).is_empty()
+            || !self.find(name).is_some_and(|(it, _)| it.may_be_newest())
+        {
+            return Ok(None);
+        }
+        Ok(record.find_old(name, &DataGeneration::of(&self.uuids(name)?)))
+    }
+
+    /// The resources with old data, or of which that cannot be ruled out.
+    pub(crate) fn with_old_data(
+        self,
+        record: &LeftBehind,
+        is_wanted: impl Fn(&ResourceName) -> bool,
+    ) -> Vec<ResourceName> {
+        let mut names = Vec::from_iter(record.resources().cloned());
+        names.retain(|it| is_wanted(it) && !matches!(self.old_data(record, it), Ok(None)));
+        names
+    }
+
+    /// Ends the entries that all replicas have outgrown. With `may_accept`, data that is in use
+    /// counts as chosen.
+    fn end_outgrown(self, record: &mut LeftBehind, may_accept: bool, now: Moment) {
+        for replica in self.replicas {
+            if record.may_be_outgrown(replica)
+                && let Some((_, file)) = self.find(&replica.resource)
+                && let Some(current) = self.current(&replica.resource)
+            {
+                let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
+                let user = is_in_use.then_some(&replica.role);
+                record.end_outgrown(current, file, user, may_accept, now);
+            }
+        }
+    }
+
+    /// Saves what other hosts have told of the resources that they share with this one. Returns
+    /// whether that was news.
+    pub(crate) fn learn<'t>(
+        self,
+        told: impl IntoIterator<Item = (&'t HostName, LeftBehind)>,
+    ) -> bool {
+        let mut news = LeftBehind::default();
+        for (host, record) in told {
+            let is_shared = |name: &ResourceName| {
+                let mut files = self.configured.iter();
+                files.any(|it| it.resource == *name && it.may_have_host(host))
+            };
+            news.merge(&record.about(is_shared));
+        }
+        if news.is_empty() {
+            return false;
+        }
+        let known = read(self.system);
+        let mut merged = known.clone();
+        merged.merge(&news);
+        news.retain(|entry| {
+            merged.contains(entry) && !known.entries_of(&entry.data.resource).contains(entry)
+        });
+        // A peer may know that it has gone on before DRBD here does, so nothing is accepted.
+        self.end_outgrown(&mut news, false, Moment::from(self.system.now()));
+        merged.clone_from(&known);
+        merged.merge(&news);
+        if merged == known {
+            return false;
+        }
+        let saved = change(self.system, IfFull::SpareFile, |all, _| all.merge(&news));
+        self.system.log_error(saved);
+        true
+    }
+}

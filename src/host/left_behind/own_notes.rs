@@ -1,0 +1,232 @@
+//! Notes the generations from which this host goes on, and the consents that are given here.
+
+use super::{Disks, RECORD, change, older_releases, read};
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::outdating::OutdateRequest;
+use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::stored::left_behind::{Entry, EntryCause, OldGeneration};
+use crate::core::words::message::Message;
+use crate::core::words::names::{DomuName, ResourceName};
+use crate::drbd::get_gi::ReadAhead;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::record::IfFull;
+use crate::system::System;
+
+pub(crate) fn note_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    change(system, IfFull::SpareFile, |record, now| {
+        for entry in entries {
+            record.note(entry, now);
+        }
+    })
+}
+
+/// What the host of this link was left with, if the disk here is ahead of it.
+pub(crate) fn left_with(
+    system: &dyn System,
+    metadata: &ReadAhead,
+    (replica, file): (&Replica, &ResourceConfig),
+    link: &DrbdLink<'_>,
+) -> Option<OldGeneration> {
+    let host = link.host().filter(|_| replica.may_be_newest())?.clone();
+    let volumes = metadata.uuids(system, file, link.peer?).ok()?;
+    Some(OldGeneration {
+        resource: replica.resource.clone(),
+        host,
+        uuids: BitmapUuids::if_ahead_of_peer(&volumes)?,
+    })
+}
+
+/// For the end of a guest: notes the failed disks of peers that it has outlived.
+pub(crate) fn note_failed_disks(system: &dyn System, replica: &Replica, file: &ResourceConfig) {
+    let mut found = Vec::new();
+    for link in links(replica, Some(file)) {
+        if replica.role == Role::Primary && link.has_lost_its_disk() {
+            let left = left_with(system, &ReadAhead::default(), (replica, file), &link);
+            found.extend(left.map(|it| Entry::new(EntryCause::FailedDisk, it)));
+        }
+    }
+    system.log_error(note_all(system, found));
+}
+
+impl Disks<'_> {
+    /// The entries for the hosts that miss the writes to this resource.
+    fn hosts_left_behind(self, name: &ResourceName) -> Vec<Entry> {
+        let Some((replica, file)) = self.find(name) else {
+            return Vec::new();
+        };
+        let is_primary = replica.role == Role::Primary;
+        let mut found = Vec::new();
+        for link in links(replica, Some(file)) {
+            let misses_writes = link.has_lost_its_disk() || !link.is_connected();
+            // A promotion can begin a generation to which nothing is ever written.
+            let has_written = is_primary || link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
+            let cause = if link.is_connected() && is_primary {
+                EntryCause::FailedDisk
+            } else {
+                EntryCause::Absent
+            };
+            if misses_writes && has_written && !link.is_diskless {
+                let left = left_with(self.system, self.metadata, (replica, file), &link);
+                found.extend(left.map(|it| Entry::new(cause, it)));
+            }
+        }
+        found
+    }
+
+    /// For the timer: notes the hosts that miss writes, and ends the entries that are of no more use.
+    /// `is_all_read`: drbd.conf and the kernel have shown all resources.
+    pub(crate) fn bring_record_up_to_date(self, is_all_read: bool) {
+        let of_replica = |it: &Replica| self.hosts_left_behind(&it.resource);
+        let found = Vec::from_iter(self.replicas.iter().flat_map(of_replica));
+        let is_configured =
+            |name: &ResourceName| self.configured.iter().any(|it| it.resource == *name);
+        let _ = change(self.system, IfFull::SpareFile, |record, now| {
+            record.retain(|entry| !is_all_read || is_configured(&entry.data.resource));
+            self.end_outgrown(record, true, now);
+            for entry in found {
+                record.note(entry, now);
+            }
+        });
+        // An entry that was lost would have ended by now, whatever it was about.
+        let is_settled = |file: &ResourceConfig| {
+            self.find(&file.resource).is_some_and(|(it, _)| {
+                let is_in_use = it.role == Role::Primary || it.peer_is_primary();
+                is_in_use && it.is_up_to_date() && it.peers_are_up_to_date()
+            })
+        };
+        if is_all_read && self.configured.iter().all(is_settled) {
+            RECORD.forget_lost_change(self.system);
+        }
+    }
+
+    /// Notes the generations here from which the asker has gone on. The replicas have their
+    /// `data_generation`. It fails unless a reboot would leave the notes, or a sign of them.
+    pub(crate) fn note_outdated(self, request: &OutdateRequest) -> Result<(), Message> {
+        let mut found = Vec::new();
+        for replica in self.replicas {
+            let name = &replica.resource;
+            if let Some(own) = &replica.data_generation
+                && let Some(newer) = request.generations.get(name)
+                && newer.is_newer_than(own)
+                && newer.current.is_disjoint(&own.current)
+            {
+                let volumes = self
+                    .uuids(name)
+                    .map_err(|why| Message::plain(why.to_string()))?;
+                let data = OldGeneration {
+                    resource: name.clone(),
+                    host: self.us.clone(),
+                    uuids: BitmapUuids::of_current(&volumes),
+                };
+                found.push(Entry::new(EntryCause::Absent, data));
+            }
+        }
+        if found.is_empty() {
+            return Ok(());
+        }
+        let saved = change(self.system, IfFull::KeepTwice, |record, now| {
+            for entry in &found {
+                record.note(entry.clone(), now);
+            }
+        });
+        let known = RECORD.known_entries(self.system);
+        if found.iter().all(|it| known.contains(it)) && !RECORD.is_only_in_memory(self.system) {
+            return Ok(());
+        }
+        saved
+    }
+}
+
+/// Takes back what [`Disks::note_outdated`] has noted of this generation.
+pub(crate) fn take_back_outdated(system: &dyn System, own: &OldGeneration) -> Result<(), Message> {
+    change(system, IfFull::SpareFile, |record, _| {
+        record.retain(|it| it.cause != EntryCause::Absent || it.data != *own);
+    })
+}
+
+/// Drops the entries of a domU's resources, and the signs of those that were lost.
+pub(crate) fn forget(
+    system: &dyn System,
+    domu: &DomuName,
+    is_its_disk: impl Fn(&ResourceName) -> bool,
+) -> Result<(), Message> {
+    let in_notes = older_releases::forget(system, domu);
+    let in_record = change(system, IfFull::SpareFile, |record, _| {
+        record.retain(|it| {
+            it.cause == EntryCause::Accepted
+                || !is_its_disk(&it.data.resource)
+                || !it.concerns(domu)
+        });
+    });
+    in_notes.and(in_record)
+}
+
+/// Notes what a failover of the domU leaves behind on a dead host.
+pub(crate) fn note_failover(
+    system: &dyn System,
+    domu: &DomuName,
+    left: OldGeneration,
+) -> Result<(), Message> {
+    let mut entries = vec![Entry::of_domu(EntryCause::Failover, left.clone(), domu)];
+    // The operator has chosen the data of a fork here.
+    for fork in read(system).entries_of(&left.resource) {
+        if let Some(uuids) = &fork.continued_as
+            && !fork.data.host.same_host(&left.host)
+        {
+            let (uuids, data) = (uuids.clone(), fork.data.clone());
+            entries.push(Entry::new(
+                EntryCause::Accepted,
+                OldGeneration { uuids, ..data },
+            ));
+        }
+    }
+    let in_record = note_all(system, entries.clone());
+    older_releases::save(system, domu, &entries[0]).and(in_record)
+}
+
+/// Notes the forks of these resources. DRBD shows one only until it connects, which at a boot may be
+/// before anything else runs. So they are noted while the guest still runs, too.
+pub(crate) fn note_forks(
+    system: &dyn System,
+    here: &HostState,
+    domu: &DomuName,
+    names: &[ResourceName],
+) {
+    let disks = here.drbd.disks(system, &here.host);
+    for name in names {
+        if let Some(resource) = disks.find(name).filter(|(_, it)| may_fork_unnoticed(it))
+            && let Some(link) = here.drbd.absent_links(name).first()
+            && let Some(left) = left_with(system, disks.metadata, resource, link)
+            && let Some(current) = disks.current(name)
+        {
+            let known = read(system);
+            // After a failover here, it is the data that the operator has chosen.
+            let is_chosen = known.of_failovers().any(|it| *it == left);
+            let host = here.host.clone();
+            let fork = Entry::fork(OldGeneration { host, ..left }, current.uuids);
+            if !is_chosen && !known.contains(&fork) {
+                let in_record = note_all(system, vec![fork.clone()]);
+                system.log_error(older_releases::save(system, domu, &fork).and(in_record));
+            }
+        }
+    }
+}
+
+pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState) {
+    if here.drbd.conf.resources.iter().any(may_fork_unnoticed) {
+        let configs = here.all_configs(system).iter();
+        for config in configs.filter(|it| here.has_domain(&it.domu)) {
+            note_forks(system, here, &config.domu, &config.resources);
+        }
+    }
+}
+
+/// With a quorum, DRBD ends a split brain by itself. With a third disk, the UUIDs do not tell which
+/// host has begun a generation.
+fn may_fork_unnoticed(file: &ResourceConfig) -> bool {
+    file.quorum && !file.has_three_disks()
+}
