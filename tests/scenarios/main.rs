@@ -1,6 +1,7 @@
 //! Runs each scenario below this folder as a test of its own. README.md describes how to write and
 //! run them.
 
+mod absent_hosts;
 mod advice;
 mod any_host;
 mod judge;
@@ -26,6 +27,7 @@ fn main() {
         Trial::test("lines-fit-a-terminal", lines_fit_a_terminal),
     ];
     trials.extend(judge::trials());
+    trials.extend(absent_hosts::trials());
     for topic in entries(&root).into_iter().filter(|path| path.is_dir()) {
         for file in entries(&topic) {
             let name = file.strip_prefix(&root).unwrap().with_extension("");
