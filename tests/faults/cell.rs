@@ -1,6 +1,6 @@
-//! One cell: a task up to a step, a fault, the time while that lasts, and the way back to OK.
+//! One cell: a task up to a step, a fault or two, the time while that lasts, and the way back to OK.
 
-use crate::columns::{COLUMNS, Fault};
+use crate::columns::{self, COLUMNS, Fault};
 use crate::fleets::{LAYOUTS, Layout};
 use crate::recovery::{self, STATUS};
 use crate::tasks::{Step, Task};
@@ -28,10 +28,12 @@ struct Row {
 }
 
 pub struct Cell {
-    /// `TASK/STEP/FAULT/FLEET`.
+    /// `TASK/STEP/FAULT/FLEET`, or with `FAULT+SECOND`.
     pub name: String,
     row: Row,
     fault: Fault,
+    /// It strikes while the first one lasts.
+    second: Option<Fault>,
     layout: Layout,
 }
 
@@ -50,6 +52,9 @@ pub fn all(tasks: &'static [Task]) -> Vec<Cell> {
             }
             if step.stops_after {
                 cells.extend(cells_of(&name, row(false)));
+            }
+            if step.has_pairs {
+                cells.extend(pairs_of(&name, row(false)));
             }
         }
     }
@@ -73,6 +78,37 @@ fn cells_of(name: &str, row: Row) -> Vec<Cell> {
                 name,
                 row,
                 fault,
+                second: None,
+                layout,
+            });
+        }
+    }
+    cells
+}
+
+/// Each pair of columns in both orders, on the fleets with three replicas.
+fn pairs_of(name: &str, row: Row) -> Vec<Cell> {
+    let mut layouts = LAYOUTS.to_vec();
+    layouts.retain(|layout| layout.has_three_replicas() && row.task.fits(layout));
+    let hosts = layouts[0].hosts(row.task.extra);
+    let mut faults = COLUMNS.to_vec();
+    faults.retain(|fault| fault.victim().is_none_or(|it| hosts.contains(&it)));
+
+    let mut cells = Vec::new();
+    for (column, &fault) in faults.iter().enumerate() {
+        for (second_column, &second) in faults.iter().enumerate() {
+            if fault == second {
+                continue;
+            }
+            // The two orders of a pair get different fleets.
+            let turn = column + second_column + usize::from(column > second_column);
+            let layout = layouts[(number_of(name) + turn) % layouts.len()];
+            let pair = format!("{}+{}", fault.name(row.task), second.name(row.task));
+            cells.push(Cell {
+                name: format!("{name}/{pair}/{}", layout.name()),
+                row,
+                fault,
+                second: Some(second),
                 layout,
             });
         }
@@ -106,17 +142,28 @@ impl Cell {
         let Row {
             task, is_midway, ..
         } = self.row;
-        let needs_no_command =
-            matches!(self.fault, Fault::Death(_)) && comeback::is_cluster_ready(world);
+        let needs_no_command = is_for_the_cluster(world, self.fault);
         let were_on = match is_midway {
             true => self.strike_midway(world, &left[0])?,
             false => self.strike(world, "")?,
         };
-        self.fault.go_on(world, &were_on)?;
-        self.judge_while_it_lasts(world, needs_no_command)?;
+        if let Some(second) = self.second {
+            self.add_second_fault(world, second, &were_on)?;
+        } else {
+            self.fault.go_on(world, &were_on)?;
+            let_the_services_act(world)?;
+            if needs_no_command {
+                comeback::judge_without_commands(world, &[]);
+            }
+        }
+        self.judge_while_it_lasts(world)?;
 
         world.remark("The repair");
-        self.fault.repair(world, task, &were_on)?;
+        self.fault.repair(world, task)?;
+        if let Some(second) = self.second {
+            second.repair(world, task)?;
+        }
+        columns::boot(world, &were_on)?;
         let mut is_ok = recovery::put_in_order(world)?;
         let mut is_refused = false;
         if left.len() > usize::from(is_midway) || is_midway && !is_ok {
@@ -134,6 +181,39 @@ impl Cell {
             world.play(format!("{moment}{action}"))?;
         }
         Ok(were_on)
+    }
+
+    /// The timers and the cluster have seen the first fault, but no person has. The hosts of a
+    /// reboot or a blackout are still off.
+    fn add_second_fault(
+        &self,
+        world: &mut World,
+        second: Fault,
+        were_on: &[Host],
+    ) -> Result<(), Ended> {
+        self.fault.go_down(world)?;
+        let_the_services_act(world)?;
+        let needs_no_command = is_for_the_cluster(world, second);
+        let were_down = world.truth(truth::missing_guests);
+        let are_on = world.living();
+
+        world.remark("The second fault");
+        for action in second.actions(world, self.row.task) {
+            world.play(action)?;
+        }
+        second.go_on(world, &are_on)?;
+
+        // A host that has died meanwhile does not come back.
+        let mut returning = were_on.to_vec();
+        returning.retain(|host| second != Fault::Death(host));
+        if self.fault.victim().is_none_or(|it| returning.contains(&it)) {
+            self.fault.come_back(world, &returning)?;
+        }
+        let_the_services_act(world)?;
+        if needs_no_command {
+            comeback::judge_without_commands(world, &were_down);
+        }
+        Ok(())
     }
 
     /// The fault strikes while the step's last command waits, or in the resync that it has begun.
@@ -184,21 +264,9 @@ impl Cell {
         Ok(were_on)
     }
 
-    fn judge_while_it_lasts(&self, world: &mut World, needs_no_command: bool) -> Result<(), Ended> {
-        for round in 0..FAILOVER_TIME {
-            services::half_a_minute(world)?;
-            if round == 1 {
-                services::timers(world)?;
-            }
-            if round >= 1 && world.truth(truth::missing_guests).is_empty() {
-                break;
-            }
-        }
-        if needs_no_command {
-            comeback::judge_without_commands(world);
-        }
+    fn judge_while_it_lasts(&self, world: &mut World) -> Result<(), Ended> {
         judge_the_guests(world);
-        if self.fault.spares_guests() {
+        if self.fault.spares_guests() || self.second.is_some_and(Fault::spares_guests) {
             let mut copy = world.copy();
             let _ = self.end_the_guest(&mut copy);
             world.take_failures_of(copy);
@@ -223,6 +291,25 @@ impl Cell {
         judge_the_guests(world);
         Ok(())
     }
+}
+
+/// Whether it is a death, and the cluster says that it is ready for one.
+fn is_for_the_cluster(world: &World, fault: Fault) -> bool {
+    matches!(fault, Fault::Death(_)) && comeback::is_cluster_ready(world)
+}
+
+/// The timers run once, and a cluster has the time for a failover.
+fn let_the_services_act(world: &mut World) -> Result<(), Ended> {
+    for round in 0..FAILOVER_TIME {
+        services::half_a_minute(world)?;
+        if round == 1 {
+            services::timers(world)?;
+        }
+        if round >= 1 && world.truth(truth::missing_guests).is_empty() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn judge_the_guests(world: &mut World) {

@@ -94,29 +94,38 @@ impl Fault {
 
     /// What follows by itself. `were_on` are the hosts that lived before.
     pub fn go_on(self, world: &mut World, were_on: &[Host]) -> Result<(), Ended> {
+        self.go_down(world)?;
+        self.come_back(world, were_on)
+    }
+
+    /// The first half of that. A second fault strikes after it.
+    pub fn go_down(self, world: &mut World) -> Result<(), Ended> {
         match self {
             Fault::Death(_) => reset_a_minority(world),
-            Fault::Reboot(host) => reboot(world, present_name(world, host)),
-            Fault::Blackout => {
-                world.play("wait 30s")?;
-                boot(world, were_on)
-            }
+            Fault::Reboot(host) => evacuate_and_shut_down(world, present_name(world, host)),
+            Fault::Blackout => world.play("wait 30s"),
             _ => Ok(()),
         }
     }
 
-    /// All that the program cannot repair.
-    pub fn repair(self, world: &mut World, task: &Task, were_on: &[Host]) -> Result<(), Ended> {
+    /// The second half: a reboot and a blackout end by themselves.
+    pub fn come_back(self, world: &mut World, were_on: &[Host]) -> Result<(), Ended> {
+        match self {
+            Fault::Reboot(host) => boot_and_reverse(world, present_name(world, host)),
+            Fault::Blackout => boot(world, were_on),
+            _ => Ok(()),
+        }
+    }
+
+    /// All that the program cannot repair, except for hosts that are off.
+    pub fn repair(self, world: &mut World, task: &Task) -> Result<(), Ended> {
         let sides = task.sides.map(|host| present_name(world, host));
         match self {
-            Fault::DrbdCut | Fault::SshCut => {
-                world.play(format!("mend {} {}", sides[0], sides[1]))?
-            }
-            Fault::FullVar => world.play(format!("disarm disk-full {} /var", sides[0]))?,
-            Fault::FailedDisk(side) => replace_failed_disks(world, sides[side])?,
-            _ => {}
+            Fault::DrbdCut | Fault::SshCut => world.play(format!("mend {} {}", sides[0], sides[1])),
+            Fault::FullVar => world.play(format!("disarm disk-full {} /var", sides[0])),
+            Fault::FailedDisk(side) => replace_failed_disks(world, sides[side]),
+            _ => Ok(()),
         }
-        boot(world, were_on)
     }
 }
 
@@ -126,7 +135,7 @@ fn present_name(world: &World, host: Host) -> Host {
     world.services.hosts[hosts.position(|it| it == host).expect("a host")]
 }
 
-fn boot(world: &mut World, hosts: &[Host]) -> Result<(), Ended> {
+pub fn boot(world: &mut World, hosts: &[Host]) -> Result<(), Ended> {
     for host in hosts {
         if !world.living().contains(host) && !world.scrapped.contains(host) {
             world.play(format!("boot {host}"))?;
@@ -136,14 +145,18 @@ fn boot(world: &mut World, hosts: &[Host]) -> Result<(), Ended> {
     Ok(())
 }
 
-/// As systemd does it, with the services that evacuate a host and bring its guests back. A host that
-/// is off is switched on.
-fn reboot(world: &mut World, host: Host) -> Result<(), Ended> {
+/// The first half of a reboot, as systemd does it.
+fn evacuate_and_shut_down(world: &mut World, host: Host) -> Result<(), Ended> {
     if world.living().contains(&host) {
         world.run(host, "xen-migrate migrate ALL --shutdown")?;
         services::shut_down(world, host)?;
         services::half_a_minute(world)?;
     }
+    Ok(())
+}
+
+/// The second half, which brings the guests back. It also switches on a host that was off before.
+fn boot_and_reverse(world: &mut World, host: Host) -> Result<(), Ended> {
     boot(world, &[host])?;
     steps::let_things_settle(world)?;
     if world.living().contains(&host) {

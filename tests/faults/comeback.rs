@@ -28,9 +28,13 @@ pub fn is_cluster_ready(world: &World) -> bool {
     (status.out + &status.err).contains("Cluster: ready")
 }
 
-/// After a death in a cluster that was ready.
-pub fn judge_without_commands(world: &mut World) {
+/// After a death in a cluster that was ready. `were_down` are the guests that an earlier fault has
+/// ended.
+pub fn judge_without_commands(world: &mut World, were_down: &[String]) {
     for guest in world.truth(truth::wanted_guests) {
+        if were_down.contains(&guest) {
+            continue;
+        }
         if let Some(place) = place_for(world, &guest).filter(|_| !is_back(world, &guest)) {
             let what = format!("the cluster was ready, and has not started {guest} on {place}");
             world.fail(

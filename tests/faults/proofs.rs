@@ -88,11 +88,11 @@ fn a_ready_cluster_needs_no_command() {
     assert!(world.play("power off dom0-alpha").is_ok());
 
     let mut too_early = world.copy();
-    comeback::judge_without_commands(&mut too_early);
+    comeback::judge_without_commands(&mut too_early, &[]);
     assert_eq!(broken_rules(too_early), ["NotByItself"]);
 
     assert!(steps::let_things_settle(&mut world).is_ok());
-    comeback::judge_without_commands(&mut world);
+    comeback::judge_without_commands(&mut world, &[]);
     assert!(broken_rules(world).is_empty());
 }
 

@@ -21,6 +21,8 @@ pub struct Step {
     pub stops_midway: bool,
     /// Whether a row stops after it. If not, another task has that row.
     pub stops_after: bool,
+    /// Whether the row after it also has each pair of faults.
+    pub has_pairs: bool,
     /// When the fault strikes in that work, if not in its middle. As in a scenario.
     pub moment: Option<&'static str>,
     pub lines: Vec<&'static str>,
@@ -58,6 +60,7 @@ impl Task {
                 name,
                 stops_midway,
                 stops_after,
+                has_pairs: false,
                 moment: None,
                 lines,
             });
@@ -71,6 +74,7 @@ impl Task {
             ["with", "a", "spare", "host"] => self.extra = Some(Extra::Member),
             ["with", "a", "new", "host"] => self.extra = Some(Extra::Stranger),
             ["between", near, far] => self.sides = [near, far],
+            ["also", "two", "faults"] => self.steps.last_mut().expect("a step").has_pairs = true,
             ["moment", ..] => {
                 self.steps.last_mut().expect("a step").moment = line.strip_prefix("moment ");
             }
