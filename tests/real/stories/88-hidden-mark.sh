@@ -23,6 +23,7 @@ done
 survey
 [ -z "$(hosts_running web)" ] || fail "web runs on old data without consent, on: $(hosts_running web)"
 
-fails_over b 'xen-migrate failover dom0-a --reason burnt --yes --accept-old-data'
+# DRBD would not promote the Outdated disk beside the other one.
+fails_over c 'xen-migrate failover dom0-a --reason burnt --yes --accept-old-data'
 gives 0
-runs_only_on b
+runs_only_on c
