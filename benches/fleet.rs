@@ -276,6 +276,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         unrecognized_line: None,
         data_generation: None,
         has_late_disk: false,
+        has_given_up: false,
     };
     let config = |domu: &str| ConfigSummary {
         domu: domu.parse().expect("a name"),

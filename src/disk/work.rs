@@ -65,6 +65,7 @@ pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Command
 fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     let context = hosts.context;
     let began = context.system.clock();
+    let mut told = None;
     while let Err(mut obstacle) = check_can_go_on(job, &hosts.survey) {
         if context.system.clock() > began + OBSTACLE_LIMIT {
             obstacle.advice.push(OwnCommand::StatusOfFleet.as_see());
@@ -73,6 +74,15 @@ fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
             return Err(Failure::of_note(Exit::Refused, obstacle));
         }
         fail_if_interrupted(context)?;
+        if told.as_ref() != Some(&obstacle.what) {
+            let left = (began + OBSTACLE_LIMIT).saturating_sub(context.system.clock());
+            context.warn(msg!(
+                "Waiting up to {} s: {}",
+                left.as_secs(),
+                obstacle.what
+            ));
+            told = Some(obstacle.what);
+        }
         context.sleep(pause_since(context, began));
         hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
         check_hosts_answer(job, &hosts.survey)?;

@@ -130,6 +130,25 @@ pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     )
 }
 
+/// The same for one peer, without drbdadm.
+pub(super) fn net_options_of_node(
+    resource: &ResourceName,
+    node_id: &str,
+    wanted: &Options,
+) -> Call {
+    let (fencing, two_primaries) = flags(wanted);
+    let words = [
+        "net-options",
+        resource.as_str(),
+        node_id,
+        &fencing,
+        two_primaries,
+    ];
+    Call::new("drbdsetup", words)
+        .with_time_limit(CHANGE_TIMEOUT)
+        .marked_as_change()
+}
+
 /// The command-line flags for `fencing` and for `allow-two-primaries`, in that order.
 fn flags(options: &Options) -> (String, &'static str) {
     let two_primaries = if options.two_primaries {

@@ -32,6 +32,8 @@ pub enum DrbdFailureKind {
     /// The network address is in use (102). 8.4 also says so if the resource is connected or
     /// connecting already.
     AddressInUse,
+    /// drbdadm refuses to touch a connection while this host lacks its address.
+    AddressMissing,
     Other,
 }
 
@@ -64,6 +66,9 @@ pub(crate) fn check_output(call: &Call, output: &Output) -> Result<(), DrbdComma
             (Some(-12), _) => DrbdFailureKind::HeldOpen,
             (Some(-2 | -7 | -25), _) | (None, Some(17)) => DrbdFailureKind::DataMayBeOld,
             (Some(102), _) => DrbdFailureKind::AddressInUse,
+            (None, _) if output.stderr.contains(" not found on this host") => {
+                DrbdFailureKind::AddressMissing
+            }
             _ => DrbdFailureKind::Other,
         },
         text: format!("{call}: {ended}: {}", text.join("; ")),

@@ -20,6 +20,7 @@ pub(crate) mod events2;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub(crate) mod get_gi;
+pub(crate) mod kernel_log;
 pub(crate) mod messages;
 pub(crate) mod proc_drbd;
 pub(crate) mod show;
@@ -81,6 +82,11 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
 /// Like [`major_version`], but runs no program. `None` also if it cannot be read.
 pub(crate) fn loaded_version(system: &dyn System) -> Option<DrbdVersion> {
     proc_drbd::version_of_module(&proc_drbd(system).ok()??)
+}
+
+/// Whether a connection of DRBD 8 is StandAlone. This runs no program.
+pub(crate) fn has_standalone_minor(system: &dyn System) -> bool {
+    matches!(proc_drbd(system), Ok(Some(text)) if text.contains("cs:StandAlone"))
 }
 
 /// The progress of a resync in whole percent, of the volume that is least complete.
@@ -287,6 +293,39 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
     )
 }
 
+/// Brings up a resource as the boot does: with its own `unit`, or like `drbd.service`.
+///
+/// drbdadm refuses that without the resource's address. So the loopback has it for that moment, and
+/// DRBD then is as if it had just lost it.
+pub(crate) fn bring_up(
+    system: &dyn System,
+    configured: &ResourceConfig,
+    unit: Option<&str>,
+) -> Result<(), DrbdCommandError> {
+    let adjust = || {
+        run_drbdadm(
+            system,
+            &["adjust", configured.resource.as_str()],
+            ROLE_CHANGE_TIMEOUT,
+        )
+    };
+    let change = |program: &str, words: &[&str]| {
+        let call = Call::new(program, words.iter().copied()).with_time_limit(CHANGE_TIMEOUT);
+        run(system, &call.marked_as_change())
+    };
+    match (configured.missing_address, unit) {
+        (Some(address), _) => {
+            let address = format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 });
+            change("ip", &["address", "replace", &address, "dev", "lo"])?;
+            let result = adjust();
+            result.and(change("ip", &["address", "del", &address, "dev", "lo"]))
+        }
+        // The caller may be a service that the unit waits for.
+        (None, Some(unit)) => change("systemctl", &["start", "--no-block", unit]),
+        (None, None) => adjust(),
+    }
+}
+
 /// Attaches the backing device of one volume. DRBD 8.3 knows only the implicit one.
 pub(crate) fn attach(
     system: &dyn System,
@@ -377,15 +416,41 @@ pub(crate) fn change_options(
 ) -> Result<(), DrbdCommandError> {
     let resource = &configured.resource;
     for change in changes {
-        match &change.connection {
+        let changed = match &change.connection {
             Some(name) => {
                 let target = configured.resource_and_host_operand(name);
-                run(system, &argv::net_options(&target, &change.wanted))?;
+                run(system, &argv::net_options(&target, &change.wanted))
             }
-            None => set_options(system, version, resource, &change.wanted, &change.current)?,
+            None => set_options(system, version, resource, &change.wanted, &change.current),
+        };
+        match changed {
+            Err(why)
+                if why.kind == DrbdFailureKind::AddressMissing && version == DrbdVersion::V9 =>
+            {
+                change_without_address(system, resource, change).unwrap_or(Err(why))?;
+            }
+            changed => changed?,
         }
     }
     Ok(())
+}
+
+/// drbdsetup does not ask for the address, and knows a peer by its node id. `None`: the kernel does
+/// not show that.
+fn change_without_address(
+    system: &dyn System,
+    resource: &ResourceName,
+    change: &OptionChange,
+) -> Option<Result<(), DrbdCommandError>> {
+    let shown = ShowOutput::parse(&run_query(system, &query(&["show", resource.as_str()])).ok()?)?;
+    let ids = shown.peer_node_ids(resource.as_str(), change.connection.as_deref());
+    let set = |id: &&str| {
+        run(
+            system,
+            &argv::net_options_of_node(resource, id, &change.wanted),
+        )
+    };
+    (!ids.is_empty()).then(|| ids.iter().try_for_each(set))
 }
 
 /// One connection of a resource.

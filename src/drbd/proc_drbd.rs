@@ -287,6 +287,7 @@ mod tests {
             peers: vec![],
             auto_promote: true,
             quorum: false,
+            missing_address: None,
         }
     }
 

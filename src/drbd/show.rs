@@ -80,6 +80,16 @@ impl ShowOutput {
             .collect()
     }
 
+    /// DRBD 9: the node id behind the connection of this name, or behind each one.
+    pub(crate) fn peer_node_ids(&self, resource: &str, name: Option<&str>) -> Vec<&str> {
+        let is_meant = |connection: &&Section| {
+            let mut nets = connection.subsections("net");
+            name.is_none() || nets.any(|net| net.value("_name") == name)
+        };
+        let meant = self.connections(resource).filter(is_meant);
+        meant.filter_map(|it| it.value("_peer_node_id")).collect()
+    }
+
     /// Whether the output has the resource, which means that it is up.
     pub fn has(&self, resource: &str) -> bool {
         self.section(resource).is_some()

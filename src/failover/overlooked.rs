@@ -303,7 +303,7 @@ fn report_resource_down(
     // The operator can bring the resource up, if they accept the loss of those writes.
     let up = Advice::If(
         msg!("the last writes may be lost"),
-        format!("drbdadm up {name}"),
+        connect::command_to_bring_up(name, fleet.here.resource_config(name)),
     );
     let mut files = fleet
         .inventories()

@@ -107,6 +107,11 @@ pub(crate) fn read_report<R: DeserializeOwned>(
     }
     let printed = shortened(output.stderr.trim().lines().last().unwrap_or_default(), 200);
     Err(match output.code() {
+        Some(255) if SshFailure::of(&output.stderr) == Some(SshFailure::NotAuthorised) => msg!(
+            "root's own ssh does not work: {}\nAdd root's public key of this host to {} there. ssh-keygen makes one.",
+            printed,
+            "/root/.ssh/authorized_keys"
+        ),
         Some(255) | None => msg!("root's own ssh does not work: {}", printed),
         Some(2) => msg!("it has an older xen-migrate; upgrade it first"),
         Some(_) => msg!("{} ({})", printed, output.status),

@@ -25,6 +25,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_
 use crate::core::words::xen::Toolstack;
 use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
+use crate::host::act::connections::resume::resume_dark_links;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, older_releases, own_notes};
@@ -109,6 +110,9 @@ pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
 /// The work of a sync. Its inspection also ends declarations of dead hosts.
 fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     let system = context.system;
+    if *cause == SyncCause::Timer {
+        system.log_error(resume_dark_links(system));
+    }
     // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {
         return Ok(());

@@ -13,6 +13,7 @@
 //! connected and its disk is as new as B's, C is called the *other survivor*.
 
 use crate::core::drbd::{DrbdVersion, Replica, Role};
+use crate::core::start::claim::check_no_peer_turned_away;
 use crate::core::start::claim::{
     Proof, check_after_promotion, check_no_peer_lost, has_runtime_options, option_changes,
 };
@@ -203,6 +204,10 @@ pub(crate) fn check_promoted(
         && let Some(replica_before) = before.kernel_replica(name)
     {
         check_no_peer_lost(replica_before, replica)?;
+        // A failover looks for that itself, and takes it for a sign of life.
+        if proof != Proof::DeadPeers {
+            check_no_peer_turned_away(replica_before, replica)?;
+        }
     }
     check_after_promotion(replica, configured, proof)?;
     // `DeclaredDeadEarlier` rests on the metadata at the decision. Since then, a dead host may have

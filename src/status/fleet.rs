@@ -50,6 +50,9 @@ pub(super) fn run(
     let is_shown = |host: &HostName| is_selected(host, args.host.as_ref());
     let unlisted = fleet.unlisted_down_guests(&all_domus, is_shown);
     report.add_unlisted_down_guests(&unlisted);
+    report
+        .problems
+        .extend(fleet.down_replica_problems(&unlisted));
     let unknown = fleet.unknown_domus(&named);
     if !fleet.have_all_answered() {
         for name in &unknown {
@@ -93,7 +96,8 @@ pub(super) fn run(
         // If only unknown domUs were named, an empty table would say that there are none at all.
         if named.is_empty() || !domus.is_empty() {
             table::print(context, args, &lines);
-            table::print_unmanaged_domains(context, args, &inventories, !all_domus.is_empty());
+            let has_domus = !all_domus.is_empty() || !unlisted.is_empty();
+            table::print_unmanaged_domains(context, args, &inventories, has_domus);
         }
         for inventory in &inventories {
             table::print_maintenance(context, inventory);

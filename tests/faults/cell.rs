@@ -222,6 +222,10 @@ impl Cell {
         steps::must_succeed(world, first)?;
         let Some((host, command)) = last.split_once("$ xen-migrate ") else {
             steps::must_succeed(world, &[last])?;
+            // Only the timer connects a link that DRBD has given up.
+            if world.layout.has_direct_cable() {
+                services::timers(world)?;
+            }
             world.play(format!("wait {MIDDLE}ms"))?;
             if !world.truth(truth::has_resync) {
                 return Err(fail_for_no_resync(world, last));

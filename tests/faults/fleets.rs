@@ -82,6 +82,11 @@ impl Layout {
         matches!(self.shape, Shape::Triple | Shape::Quorum)
     }
 
+    /// Its address goes with the carrier, and DRBD 8.4 gives up. The chains have that version on a switch.
+    pub fn has_direct_cable(&self) -> bool {
+        self.shape == Shape::Pair && self.drbd == "8.4"
+    }
+
     pub fn hosts(&self, extra: Option<Extra>) -> Vec<Host> {
         let mut hosts = vec![ALPHA, BETA];
         hosts.extend((self.shape != Shape::Pair).then_some(GAMMA));
@@ -123,6 +128,9 @@ impl Layout {
             lines.push(format!("starts {home} {guest}"));
         }
         lines.extend(["resync web 25s", "drbd-network", "storage"].map(String::from));
+        if self.has_direct_cable() && extra.is_none() {
+            lines.push(format!("direct-cable {ALPHA} {BETA}"));
+        }
         if self.shape == Shape::Pair && self.cluster == Some(Cluster::Watchdog) {
             lines.extend(
                 ["host backup 8.4 xl", "root-ssh backup", "qnetd backup"].map(String::from),

@@ -1,6 +1,7 @@
 //! Compares the simulator with recordings and measurements of real hosts.
 
 mod bare;
+mod dark_cable;
 mod dead_host;
 mod drbd_rules;
 mod drbd_troubles;

@@ -51,6 +51,9 @@ impl TurnPauses {
         if round.waits_without_event || has_late_disk {
             pause = pause.min(self.next_backoff_pause(replicas, has_checked_all));
         }
+        if round.waits_for_a_lock {
+            pause = pause.min(FIRST_BACKOFF_PAUSE);
+        }
         // A domU may be rebooting on another host. It is started if it is still down after this.
         if round.boot_state.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOT_GRACE_SECONDS));

@@ -20,6 +20,7 @@ use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, NamedConfig, PlannedStart};
+use crate::host::store::domu_lock;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
 use crate::start::claim::{self, Claim};
@@ -135,6 +136,12 @@ impl<'a> ConfigChecker<'a> {
             let fault = Decision::Fault(Note::new(what, [fix]).to_message());
             return Err(StartOutcome::Decided(fault));
         }
+        let is_locked = || {
+            system
+                .lock_holder(&domu_lock::lock_name(&planned.domu))
+                .is_some()
+        };
+        let was_locked = is_locked();
         let boot_state = &mut self.round.boot_state;
         let wanted = WantedStart::with_saved_trust_quorum(planned, self.cause, boot_state);
         let claim = decide_and_claim(
@@ -146,6 +153,7 @@ impl<'a> ConfigChecker<'a> {
         );
         // The next round finds what has come of it.
         if matches!(claim, Err(StartOutcome::Decided(Decision::Wait(_)))) {
+            self.round.waits_for_a_lock |= was_locked || is_locked();
             stuck::end_of_domu(self.context, self.host_state, &planned.domu);
         }
         claim

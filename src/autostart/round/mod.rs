@@ -67,6 +67,8 @@ pub(crate) struct Round {
     /// A domU on a shared resource waits. It may be waiting for its volume or for another host's
     /// sshd, and DRBD sends no event for either.
     pub waits_without_event: bool,
+    /// Another command works on a waiting domU. DRBD sends no event when that has ended.
+    pub waits_for_a_lock: bool,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
     /// [`Exit::Usage`] if a config, the table or the state file has an error.
@@ -91,7 +93,7 @@ pub(crate) fn run(
     };
     let mut round = Round::new(begin_boot_state(context, trigger, scope));
 
-    let host_state = match inspect_this_host(context, cache) {
+    let mut host_state = match inspect_this_host(context, cache) {
         Ok(host_state) => host_state,
         Err(error) => {
             if matches!(error, InspectError::FaultyFile(_)) {
@@ -103,7 +105,9 @@ pub(crate) fn run(
         }
     };
     lone_writes::protect_all(system, &host_state.drbd);
-    late_disks::attach(system, &host_state.drbd, &mut round.boot_state);
+    if late_disks::attach(system, &host_state.drbd, &mut round.boot_state) {
+        host_state.drbd = host_state.drbd.with_current_replicas(system);
+    }
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
         // A `start` fails to its caller. The daemon goes on, and checks again later.
@@ -185,6 +189,7 @@ impl Round {
             boot_state,
             watched_resources: vec![],
             waits_without_event: false,
+            waits_for_a_lock: false,
             host_state: None,
             exit: Exit::Done,
             save_error: None,

@@ -3,6 +3,7 @@
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, Member, is_placeholder};
 use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::watchdog::WatchdogDevice;
+use crate::core::config::settings::{ACCEPT_ONE_NETWORK, advice_to_accept};
 use crate::core::power::POWER_TAB;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -45,6 +46,8 @@ pub(crate) struct MemberFacts {
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
     /// The addresses of the others in drbd.conf.
     pub drbd_addresses: Vec<(HostName, IpAddr)>,
+    /// Those of its own that would go with their carrier.
+    pub carrier_problems: Vec<Message>,
     pub has_drbd9: bool,
     pub unprotected: Vec<ResourceName>,
     /// The resources whose writes wait for our handler when they lose a peer.
@@ -60,6 +63,8 @@ pub(crate) struct ClusterWish {
     pub watchdog: bool,
     pub qdevice: Option<Qdevice>,
     pub no_qdevice: bool,
+    /// From the settings of this host.
+    pub accepts_one_network: bool,
 }
 
 impl ClusterWish {
@@ -158,6 +163,9 @@ impl ClusterFacts {
         };
         if config.qdevice.is_some() {
             obstacles.extend(self.obstacles_to_qdevice(&config));
+        }
+        if !wish.accepts_one_network {
+            obstacles.extend(self.lost_link(&installed, &config));
         }
         if self.needs_restart(&config) || self.qdevice_to_enrol_with(wish, &config).is_some() {
             obstacles.extend(self.other_resources_would_stop());
@@ -335,6 +343,41 @@ impl ClusterFacts {
         notes
     }
 
+    /// Objects to a plan that would take its second link from the installed cluster.
+    fn lost_link(&self, installed: &[ClusterConfig], planned: &ClusterConfig) -> Option<Note> {
+        let before = installed.iter().find(|it| !it.has_one_network())?;
+        if !planned.has_one_network() {
+            return None;
+        }
+        let mut lacking = self.hosts_where(|_| true);
+        lacking.retain(|host| match self.drbd_addresses_of(host)[..] {
+            [] => !before.has_member(host),
+            [only] => planned
+                .members
+                .iter()
+                .any(|it| it.addresses.contains(&only)),
+            _ => true,
+        });
+        let what = msg!(
+            "The cluster would lose its second link: drbd.conf needs one address on that network for {}.",
+            join(lacking, ", ")
+        );
+        let advice = [
+            Advice::Do(msg!(
+                "Give each new host a disk first, with --address for that network."
+            )),
+            advice_to_accept(ACCEPT_ONE_NETWORK),
+        ];
+        Some(Note::new(what, advice))
+    }
+
+    /// The addresses at which the other hosts reach this one's DRBD.
+    fn drbd_addresses_of(&self, host: &HostName) -> Vec<IpAddr> {
+        let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
+        let own = named.filter(|(name, _)| name.same_host(host));
+        unique(own.map(|(_, address)| *address))
+    }
+
     fn obstacles_of_fencing(&self, has_watchdog: bool) -> Vec<Note> {
         let mut notes = Vec::new();
         for (host, facts) in self.0.iter().filter(|_| !has_watchdog) {
@@ -436,9 +479,7 @@ impl ClusterFacts {
     fn second_link(&self, first_link: &[IpAddr], known: &[&Member]) -> Option<Vec<IpAddr>> {
         let mut link: Vec<IpAddr> = Vec::new();
         for (host, _) in &self.0 {
-            let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
-            let own = named.filter(|(name, _)| name.same_host(host));
-            let address = match unique(own.map(|(_, address)| *address))[..] {
+            let address = match self.drbd_addresses_of(host)[..] {
                 [] => *known.iter().find(|it| it.name == *host)?.addresses.get(1)?,
                 [only] => only,
                 _ => return None,

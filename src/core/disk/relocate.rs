@@ -174,7 +174,10 @@ pub(super) fn drop_old_peer(
     if awaits_handler || old_link.is_some_and(|link| link.is_connected()) {
         return Err(host.state_as_obstacle(resource));
     }
-    let waiting = old_link.filter(|it| it.has_connection_name() || it.is_trying_to_connect());
+    // DRBD 8 has nothing to drop unless its kernel is trying to connect.
+    let waiting = old_link.filter(|it| {
+        it.has_connection_name() || (it.is_trying_to_connect() && !replica.has_given_up)
+    });
     Ok(waiting.map(|_| (host.host.clone(), DiskStep::DropPeer(from.clone()))))
 }
 

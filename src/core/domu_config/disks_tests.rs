@@ -24,6 +24,7 @@ fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) ->
         peers: vec![],
         auto_promote: true,
         quorum: false,
+        missing_address: None,
     }
 }
 

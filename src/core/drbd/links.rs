@@ -24,6 +24,8 @@ pub struct DrbdLink<'a> {
     pub has_connection: bool,
     /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
+    /// drbd.conf has fencing for the resource.
+    pub has_fencing: bool,
 }
 
 /// The links of a replica: first to the peers that the kernel shows, then to those that only
@@ -43,6 +45,7 @@ pub fn links<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> V
             peer: None,
             has_connection: section.has_connection,
             is_diskless: section.diskless,
+            has_fencing: configured.is_some_and(ResourceConfig::has_fencing),
         });
     }
     links
@@ -126,6 +129,7 @@ impl<'a> DrbdLink<'a> {
             peer: Some(peer),
             has_connection: true,
             is_diskless: peer.is_client() || section.is_some_and(|section| section.diskless),
+            has_fencing: configured.is_some_and(ResourceConfig::has_fencing),
         }
     }
 
@@ -193,6 +197,17 @@ impl<'a> DrbdLink<'a> {
     /// Whether the kernel has the connection, and it is neither Connected nor StandAlone.
     pub fn is_trying_to_connect(&self) -> bool {
         self.peer.is_some() && !self.is_connected() && !self.is_standalone()
+    }
+
+    /// Whether the link is StandAlone, and that says no more than if it were trying to connect. With
+    /// fencing, a disconnect beside a Primary would have left the disk Outdated. And one side of a
+    /// split brain would have writes of its own.
+    pub(crate) fn is_standalone_but_idle(&self) -> bool {
+        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
+        self.is_standalone()
+            && self.has_fencing
+            && !volumes.is_empty()
+            && volumes.iter().all(|it| it.out_of_sync_kib == Some(0))
     }
 
     pub fn is_primary(&self) -> bool {

@@ -144,9 +144,12 @@ pub struct Replica {
     /// read it, and only if [`Replica::may_have_hidden_mismatch`]. Older releases do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_generation: Option<DataGeneration>,
-    /// Its backing device has not appeared since the boot. Older releases do not tell.
+    /// Its backing device has not appeared since the boot, and is still expected. Older releases do not tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_late_disk: bool,
+    /// DRBD 8.4 has stopped trying to connect for want of its address. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_given_up: bool,
 }
 
 impl Replica {
@@ -162,6 +165,7 @@ impl Replica {
             unrecognized_line: None,
             data_generation: None,
             has_late_disk: false,
+            has_given_up: false,
         }
     }
 
@@ -203,6 +207,15 @@ impl Replica {
     pub(crate) fn is_unrelated_to(&self, other: &Replica) -> bool {
         match (&self.data_generation, &other.data_generation) {
             (Some(one), Some(other)) => !one.is_related_to(other),
+            _ => false,
+        }
+    }
+
+    /// Whether the metadata shows that `other` has gone on from this Secondary, which has not gone on
+    /// itself. DRBD finds no split brain between them, whatever the bitmaps have.
+    pub(crate) fn is_idle_and_older_than(&self, other: &Replica) -> bool {
+        match (&self.data_generation, &other.data_generation) {
+            (Some(own), Some(other)) => self.role == Role::Secondary && other.is_newer_than(own),
             _ => false,
         }
     }

@@ -2,10 +2,11 @@
 //! drbd.conf.
 
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Options, Peer, Protocol, Replica};
+use crate::core::drbd::{Fencing, Options, Peer, Protocol, Replica};
 use crate::core::words::names::{HostName, ResourceName, join};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::net::IpAddr;
 
 /// A resource as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,10 @@ pub struct ResourceConfig {
     /// DRBD 9: `quorum` is not `off`, its default. With `off` the kernel always shows `quorum:yes`.
     #[serde(default)]
     pub quorum: bool,
+    /// An address that the file gives this host, and that the host lacks now. That is only looked
+    /// for if the resource is down, or has given up its link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_address: Option<IpAddr>,
 }
 
 impl ResourceConfig {
@@ -193,6 +198,14 @@ impl ResourceConfig {
         replica.unrecognized_line.is_none()
             && self.peers_missing_in_kernel(replica).is_empty()
             && self.volumes_missing_in_kernel(replica).is_empty()
+    }
+
+    /// Whether DRBD outdates a replica that is disconnected on purpose beside a Primary.
+    pub(crate) fn has_fencing(&self) -> bool {
+        matches!(
+            self.options.fencing,
+            Fencing::ResourceOnly | Fencing::Stonith
+        )
     }
 
     /// The devices, for a command: `/dev/drbd0 /dev/drbd1`.

@@ -45,6 +45,7 @@ pub(crate) fn configured(resource: &str, hosts: &[&str]) -> ResourceConfig {
         peers: hosts.iter().map(peer).collect(),
         auto_promote: false,
         quorum: false,
+        missing_address: None,
     }
 }
 

@@ -33,6 +33,8 @@ pub(crate) enum FailoverObstacle {
     NoStandby,
     /// DRBD replicates to the standby, but it has not answered, so nothing else is known of it.
     NoAnswer(HostName),
+    /// The standby has answered, but could not read its DRBD.
+    Unreadable(HostName),
     /// The standby's disks are not up to date, or not connected to the dying host.
     NotReplicated(HostName),
     /// The standby's disk of this resource has failed, which no resync mends.
@@ -116,6 +118,7 @@ impl FailoverObstacle {
             self,
             FailoverObstacle::NoStandby
                 | FailoverObstacle::NoAnswer(_)
+                | FailoverObstacle::Unreadable(_)
                 | FailoverObstacle::CutOff(..)
                 | FailoverObstacle::NotReplicated(_)
                 | FailoverObstacle::DiskFailed(..)
@@ -165,6 +168,7 @@ impl FailoverObstacle {
         match self {
             FailoverObstacle::NoStandby => msg!("no other host has its disks"),
             FailoverObstacle::NoAnswer(host) => msg!("{} does not answer", host),
+            FailoverObstacle::Unreadable(host) => msg!("its disks on {} cannot be read", host),
             FailoverObstacle::NotReplicated(host) => {
                 msg!("its disks on {} are not up to date", host)
             }
@@ -228,7 +232,7 @@ impl FailoverRisk {
     pub(crate) fn note(&self, reader: &HostName) -> Note {
         let why = self.obstacle.describe();
         let what = match self.obstacle {
-            FailoverObstacle::NoAnswer(_) => {
+            FailoverObstacle::NoAnswer(_) | FailoverObstacle::Unreadable(_) => {
                 msg!("may not survive the death of {}: {}", self.dying_host, why)
             }
             _ => msg!(
@@ -248,6 +252,7 @@ impl FailoverRisk {
             // These usually follow from another problem, which is reported by itself.
             FailoverObstacle::NoStandby
             | FailoverObstacle::NoAnswer(_)
+            | FailoverObstacle::Unreadable(_)
             | FailoverObstacle::NotPromoted(..)
             | FailoverObstacle::CutOff(..)
             | FailoverObstacle::MarkedAsOff => return None,

@@ -18,7 +18,8 @@ impl Fleet {
         let mut diskless: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
         for replica in self.replicas_in_service().filter(|it| counts(&it.resource)) {
             let name = &replica.resource;
-            if !replica.is_up() {
+            // After a read error, the resource may only seem to be down.
+            if !replica.is_up() && self.here.read_errors.is_empty() {
                 down.push(name);
             }
             for link in links(replica, self.here.resource_config(name)) {

@@ -8,6 +8,7 @@ use super::domu::Domu;
 use super::hosts::{AnswerStatus, Fleet};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
+use crate::core::replication::connect;
 use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::last_primary::LastPrimary;
 use crate::core::words::advice::{Advice, Note};
@@ -38,6 +39,30 @@ impl Fleet {
                 {
                     let note = self.note_of_unclaimed(name, host, &inventory.host);
                     problems.push(Diagnostic::new(subject, Severity::Critical, note));
+                }
+            }
+        }
+        problems
+    }
+
+    /// A critical problem for each resource that is down on a host that answers, and is a disk of
+    /// one of these guests. They are down, and that host may be their only way back.
+    pub(crate) fn down_replica_problems(&self, guests: &[DomuName]) -> Vec<Diagnostic> {
+        let mut problems = Vec::new();
+        for inventory in self.inventories() {
+            let host = &inventory.host;
+            for configured in &inventory.configured {
+                let name = &configured.resource;
+                let is_down = inventory.read_errors.is_empty()
+                    && !inventory.replica(name).is_some_and(Replica::is_up);
+                let mut users = guests.iter().filter(|it| was_disk_of(inventory, name, it));
+                if is_down && let Some(domu) = users.next() {
+                    let what = msg!("is down, and so is DRBD {} on {}", name, host);
+                    let bring_up =
+                        Advice::Fix(connect::command_to_bring_up(name, Some(configured)));
+                    let advice = connect::guard_adjust_advice(bring_up, Some(configured), None);
+                    let note = Note::new(what, [advice.on(host).as_seen_from(&self.here.host)]);
+                    problems.push(Diagnostic::new(domu, Severity::Critical, note));
                 }
             }
         }

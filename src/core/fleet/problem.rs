@@ -20,6 +20,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::core::words::xen::{Domain, Toolstack};
 use crate::msg;
+use std::net::IpAddr;
 
 /// A problem, and the host on which it is seen. Its advice is typed there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct DomuProblem {
     /// The usual advice attaches a disk between two others that are disconnected from each other.
     /// DRBD could pass the data of one side on to the other.
     pub(super) would_bridge_a_split: bool,
+    /// Two hosts have written without each other.
+    pub(super) has_writers_apart: bool,
 }
 
 /// Something that is wrong with a domU on one host.
@@ -159,6 +162,8 @@ pub enum Problem {
 
     // Its disks.
     DrbdDown(ResourceName),
+    /// It is down, and this host lacks its address. With the command that brings it up.
+    AddressMissing(ResourceName, IpAddr, String),
     /// The domU runs, and this disk is Secondary.
     RunningOnSecondary(ResourceName),
     /// The given other domU uses this disk.
@@ -474,6 +479,13 @@ impl DomuProblem {
 
             // Its disks.
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
+            Problem::AddressMissing(name, address, _) => {
+                msg!(
+                    "DRBD {} is down, and its address {} is missing",
+                    name,
+                    address
+                )
+            }
             Problem::RunningOnSecondary(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)
             }
@@ -497,7 +509,10 @@ impl DomuProblem {
             Problem::StandAlone if self.deferred_to == Some(Precedent::DiskJob) => {
                 msg!("DRBD is StandAlone until the move of its disk goes on")
             }
-            Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
+            Problem::StandAlone if self.has_writers_apart => {
+                msg!("DRBD is StandAlone, probably a split brain")
+            }
+            Problem::StandAlone => msg!("DRBD is StandAlone"),
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }

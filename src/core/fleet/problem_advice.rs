@@ -138,6 +138,7 @@ impl DomuProblem {
                 let rebuild = Advice::rebuild_disks(&[name], &self.host);
                 vec![up, Advice::bring_up_on_new_disks(&[name]), rebuild]
             }
+            Problem::AddressMissing(.., command) => vec![Advice::Fix(command.clone())],
             Problem::RunningOnSecondary(_) => vec![Advice::restart_with_disks(tool, domu)],
             Problem::ConfigHasDiskOf(..) => {
                 vec![Advice::Do(msg!("Correct its config on {}.", self.host))]

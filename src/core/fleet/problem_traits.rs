@@ -105,6 +105,7 @@ impl Problem {
             },
 
             Self::DrbdDown(name) => DiskNotFree.with(&[]).connects(name).cause(DrbdDown),
+            Self::AddressMissing(name, ..) => DiskNotFree.with(&[]).connects(name),
             Self::DiskLate(name, _) => DiskNotFree.with(&[]).attaches(name),
             Self::DiskUsedBy(..) | Self::PrimaryWithoutDomu(_, PrimaryFix::AwaitNamelessDomain) => {
                 DiskNotFree.with(&[DiskHeld])

@@ -302,6 +302,9 @@ pub struct InventoryTableEntry {
 /// domUs in question" are those of the [`InventoryScope`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
+    /// The addresses of DRBD that would go with their carrier. Releases before 0.9.0 do not tell.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub carrier_problems: Vec<Message>,
     /// The hypervisor's version, `4.17.7`.
     pub xen: String,
     /// Whether the host has DRBD 8.3, 8.4 or 9.

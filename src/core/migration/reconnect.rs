@@ -2,8 +2,9 @@
 //! provably has no changes. Its host, the *taker*, then gets the data of the other, the *keeper*.
 //!
 //! The only proof is the taker's DRBD bitmap for the keeper: it must be empty, and be read from an
-//! attached disk after the demotion. After a crash DRBD also marks blocks that were not written, so
-//! then the choice is left to a person. So it is if the two disks have no generation in common.
+//! attached disk after the demotion. After a crash DRBD also marks blocks that were not written. Such
+//! a taker is connected if its generation is only older, and is never told to discard its data.
+//! Otherwise the choice is left to a person, as it is if the two disks have no generation in common.
 
 use crate::core::drbd::Disk;
 use crate::core::migration::split_brain::{are_unrelated, is_either_standalone};
@@ -104,16 +105,24 @@ fn safe_reconnect(
     if !is_keeper_sound || keeper_replica.peer_towards(&taker.host).is_none() {
         return None;
     }
-    if !has_nothing_to_lose(taker, taker_replica, &keeper.host)
-        || are_unrelated(keeper_replica, taker_replica)
-    {
+    let is_only_older = taker.domains.is_empty()
+        && taker_replica
+            .replica
+            .is_idle_and_older_than(&keeper_replica.replica);
+    let intent = if are_unrelated(keeper_replica, taker_replica) {
         return None;
-    }
+    } else if has_nothing_to_lose(taker, taker_replica, &keeper.host) {
+        ConnectIntent::DiscardUnchanged
+    } else if is_only_older {
+        ConnectIntent::KeepBothSides
+    } else {
+        return None;
+    };
     // `may_connect` decides every discard. It needs the taker's `after-sb` policies, which an older
     // release does not tell, so those of this host count too.
     let taker_end = LinkEnd::of(taker, name, &keeper.host).with_policies_of(local_replica);
     let keeper_end = LinkEnd::of(keeper, name, &taker.host);
-    if may_connect(&taker_end, &keeper_end, ConnectIntent::DiscardUnchanged).is_err() {
+    if may_connect(&taker_end, &keeper_end, intent).is_err() {
         return None;
     }
     // A third host that is Primary may write to the taker at any moment. That is accepted only

@@ -15,9 +15,11 @@ use crate::core::replication::mismatch::HostReplica;
 pub(crate) enum DrbdContact {
     /// It is connected, and Secondary.
     Secondary,
-    /// DRBD tries in vain to reach it, and does not show it as Primary.
+    /// DRBD tries in vain to reach it, or might as well, and does not show it as Primary.
     Waiting,
-    /// It is Primary, the two have met and parted, or somebody has disconnected them.
+    /// StandAlone, with fencing and with writes here. Only the generations tell if it is a split brain.
+    Parted,
+    /// It is Primary, or the link is StandAlone without fencing.
     Other,
 }
 
@@ -78,8 +80,15 @@ impl DrbdContact {
             Some(Connection::Connecting | Connection::Unconnected) if !link.is_primary() => {
                 DrbdContact::Waiting
             }
+            _ if link.is_standalone_but_idle() => DrbdContact::Waiting,
+            Some(Connection::StandAlone) if link.has_fencing => DrbdContact::Parted,
             _ => DrbdContact::Other,
         }
+    }
+
+    /// Whether the two ends may settle over ssh which of them goes on.
+    pub(crate) fn allows_bid(self) -> bool {
+        matches!(self, DrbdContact::Waiting | DrbdContact::Parted)
     }
 }
 
@@ -111,7 +120,7 @@ impl AbsentHost {
             _ if is_waiting && self.is_dead => RunsGuest::Dead,
             SshAnswer::NoReplica => RunsGuest::No,
             _ if is_waiting && cannot_write => RunsGuest::No,
-            SshAnswer::Idle(_) if is_waiting => RunsGuest::NotAfterBid,
+            SshAnswer::Idle(_) if self.contact.allows_bid() => RunsGuest::NotAfterBid,
             _ => RunsGuest::Maybe,
         };
         HostVerdict {
@@ -141,7 +150,7 @@ pub(crate) fn age_of(
     let [link_to_here] = &unknown[..] else {
         return None;
     };
-    if DrbdContact::of(link_to_here) != DrbdContact::Waiting {
+    if !DrbdContact::of(link_to_here).allows_bid() {
         return None;
     }
     let age = outdating::age(there.replica, there.configured, link_to_here.host()?, own)?;

@@ -143,8 +143,7 @@ pub(super) fn proof_despite_absent_peers(
     let mut of_disks = Vec::new();
     for link in &in_the_way {
         let verdict = verdict(facts, &replica.resource, link);
-        // After a boot, DRBD promotes only while it tries to connect.
-        if !verdict.allows_start() || DrbdContact::of(link) != DrbdContact::Waiting {
+        if !verdict.allows_start() || !DrbdContact::of(link).allows_bid() {
             return None;
         }
         if !link.is_diskless {
@@ -181,9 +180,7 @@ pub(super) fn hosts_to_outdate(facts: &StartFacts<'_>, name: &ResourceName) -> V
 pub(super) fn objection_by_answers(facts: &StartFacts<'_>, name: &ResourceName) -> Option<Note> {
     let mut absent = facts.links(name);
     absent.retain(|link| !link.is_secondary());
-    let are_waiting = absent
-        .iter()
-        .all(|it| DrbdContact::of(it) == DrbdContact::Waiting);
+    let are_waiting = absent.iter().all(|it| DrbdContact::of(it).allows_bid());
     if !facts.cause.may_outdate_peers() || !are_waiting {
         return None;
     }

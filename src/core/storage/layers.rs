@@ -302,6 +302,7 @@ mod tests {
             peers: vec![],
             auto_promote: false,
             quorum: false,
+            missing_address: None,
         }
     }
 

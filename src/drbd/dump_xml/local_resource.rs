@@ -11,6 +11,7 @@ use crate::core::drbd::{
     ConfiguredPeer, ConfiguredVolume, Fencing, Options, Protocol, ResourceConfig,
 };
 use crate::core::inventory::AfterSplitBrain;
+use crate::core::words::names::unique;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::show::{strength, weakest};
 use roxmltree::Node;
@@ -82,6 +83,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             // It is on unless drbd.conf turns it off.
             auto_promote: resource_option("auto-promote").is_none_or(|word| word != "no"),
             quorum: resource_option("quorum").is_some_and(|word| self.is_majority(word)),
+            missing_address: None,
         })
     }
 
@@ -171,9 +173,19 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         Some(Protocol::from(word.to_ascii_uppercase())).filter(|protocol| *protocol != Protocol::C)
     }
 
-    /// The addresses of the other hosts. That of a `floating` section, or of one with several
-    /// names, is left out, because it moves between hosts.
     pub(super) fn peer_addresses(&self) -> Vec<(HostName, IpAddr)> {
+        self.addresses_of(|name| !self.names.contains(&name))
+    }
+
+    pub(super) fn own_addresses(&self) -> Vec<IpAddr> {
+        let own = self.addresses_of(|name| self.names.contains(&name));
+        let addresses = own.into_iter().map(|(_, address)| address);
+        unique(addresses.filter(|it| !it.is_unspecified() && !it.is_loopback()))
+    }
+
+    /// The addresses of these hosts. That of a `floating` section, or of one with several names, is
+    /// left out, because it moves between hosts.
+    fn addresses_of(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<(HostName, IpAddr)> {
         // An address is in the section of its host, or at an end of a connection.
         let ends = self
             .our_connections
@@ -182,7 +194,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         let mut found = Vec::new();
         for section in children_named(self.resource, "host").chain(ends) {
             if let [name] = names_of(section)[..]
-                && !self.names.contains(&name)
+                && is_wanted(name)
                 && let Some(address) =
                     children_named(section, "address").find_map(|node| node.text())
                 && let (Ok(host), Ok(address)) = (name.parse(), address.trim().parse())

@@ -48,7 +48,7 @@ use elements::{DumpOptions, children_named, descendants_named};
 use local_resource::LocalResource;
 use roxmltree::{Document, Node};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// The parts of drbd.conf that concern this host.
@@ -75,6 +75,8 @@ pub struct ParsedDrbdConf {
     pub hosts: Vec<String>,
     /// The addresses at which DRBD here connects to other hosts.
     pub addresses: Vec<(HostName, IpAddr)>,
+    /// The addresses that each resource needs on this host.
+    pub own_addresses: BTreeMap<ResourceName, Vec<IpAddr>>,
     /// At boot `drbd.service` waits for a peer without limit, which is the default. It is false as
     /// soon as any part of drbd.conf sets a limit with `wfc-timeout` (drbd.conf(5)).
     pub waits_at_boot: bool,
@@ -160,6 +162,9 @@ fn add_resource<'a, 'i>(
         .connection_terms
         .extend(our_resource.connection_terms(&configured.resource));
     found.addresses.extend(our_resource.peer_addresses());
+    found
+        .own_addresses
+        .insert(configured.resource.clone(), our_resource.own_addresses());
     found.resources.push(configured);
     Ok(())
 }

@@ -52,7 +52,8 @@ pub(super) fn run(
     let selection = select::select_orphans(context, job, fleet)?;
     report::report_findings(context, job, &selection, result);
 
-    let wanted: Vec<DomuName> = selection.orphans.names_except_off().cloned().collect();
+    let mut wanted: Vec<DomuName> = selection.orphans.names_except_off().cloned().collect();
+    wanted.retain(|domu| !selection.beside_silent_hosts.contains(domu));
     let limits = PlanLimits {
         consent: job.possible_consent(context),
         tried: &[],

@@ -3,13 +3,17 @@
 
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};
+use crate::core::standby::selection::SkipReason;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::exit::CommandResult;
 use crate::core::words::names::{DomuName, HostName};
 use crate::failover::job::Job;
+use crate::failover::report::failover_all_command;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
+use std::slice;
 
 /// The domUs that are down because of the dead hosts, according to the answers of all other hosts.
 pub(crate) struct OrphanSelection<'a> {
@@ -28,6 +32,8 @@ pub(crate) struct OrphanSelection<'a> {
     pub excepted: Vec<DomuName>,
     /// The domUs that are down again, and that the cluster does not start a second time.
     pub down_again: Vec<DomuName>,
+    /// The orphans that are skipped because a further host is silent.
+    pub beside_silent_hosts: Vec<DomuName>,
     /// The domUs that were running on the dead hosts, and of which no survivor has a config.
     pub without_config: Vec<DomuName>,
     /// What is saved if the operator confirms that the hosts are dead.
@@ -82,6 +88,7 @@ pub(crate) fn find_orphans<'a>(
     // The declaration must know all orphans. But each death has its own failover, and starts a
     // domU only once.
     let mut down_again = Vec::new();
+    let mut beside_silent_hosts = Vec::new();
     if job.is_unattended() {
         let mut open = Vec::new();
         for domu in other_domus.into_iter().filter(|it| it.is_orphan(failed)) {
@@ -92,6 +99,8 @@ pub(crate) fn find_orphans<'a>(
             }
         }
         orphans = Orphans::of(open, all_dead);
+    } else {
+        beside_silent_hosts = skip_beside_silent_hosts(job, fleet, &mut orphans);
     }
 
     let mut excepted = job.except.clone();
@@ -108,8 +117,36 @@ pub(crate) fn find_orphans<'a>(
         has_non_pacemaker_domus,
         excepted,
         down_again,
+        beside_silent_hosts,
         declaration,
     }
+}
+
+/// Leaves out and returns the domUs whose start would be refused, because a further host is silent.
+fn skip_beside_silent_hosts(job: &Job, fleet: &Fleet, orphans: &mut Orphans) -> Vec<DomuName> {
+    let mut skipped = Vec::new();
+    for orphan in std::mem::take(&mut orphans.to_start) {
+        let domu = fleet.domu(&orphan.domu);
+        let start_on = orphan.start_on.as_ref();
+        let Some(silent) = start_on.and_then(|it| domu.unnamed_silent_host(it, &job.dead)) else {
+            orphans.to_start.push(orphan);
+            continue;
+        };
+        let what = msg!(
+            "{} may be running on {}, which has its disks and is unreachable",
+            orphan.domu,
+            silent
+        );
+        let with_it = Job {
+            dead: [&job.dead[..], slice::from_ref(&silent)].concat(),
+            ..job.clone()
+        };
+        let advice = Advice::If(msg!("{} is dead", silent), failover_all_command(&with_it));
+        let reason = SkipReason::Refused(Note::new(what, [advice]));
+        skipped.push(orphan.domu.clone());
+        orphans.skipped.push((orphan, reason));
+    }
+    skipped
 }
 
 /// Whether the domU has run since this death, or was failed over after an earlier one and has only

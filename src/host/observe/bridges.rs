@@ -62,6 +62,12 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     }
 }
 
+/// Whether the interface is a bridge or a bond.
+pub(super) fn has_ports(system: &dyn System, name: &str) -> bool {
+    let entries = entries(system, name);
+    has_entry(&entries, "bridge") || has_entry(&entries, "bonding")
+}
+
 /// Whether this is a name like `vif3.0`, or xend's `tap3.0`. qemu's port has the name of the
 /// guest's port, whatever that is, with `-emu` added.
 fn is_named_by_xen(name: &str) -> bool {

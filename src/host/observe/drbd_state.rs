@@ -15,6 +15,11 @@ use crate::system::{CallError, Output, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
+
+/// A disk that has not appeared so long after the boot counts as failed. It is still attached if it
+/// comes.
+const LATE_DISK_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// DRBD on this host: drbd.conf, and the resources in the kernel.
 #[derive(Debug, Clone, Default)]
@@ -77,6 +82,12 @@ pub(crate) fn parse_drbd_conf(
     }
 }
 
+fn uptime(system: &dyn System) -> Option<Duration> {
+    let text = system.read_text("/proc/uptime").ok()?;
+    let seconds = text.split(['.', ' ']).next()?.parse().ok()?;
+    Some(Duration::from_secs(seconds))
+}
+
 impl DrbdState {
     /// The state for a caller that does not need DRBD. It counts as unreadable, not as a host
     /// without resources.
@@ -103,8 +114,14 @@ impl DrbdState {
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
     pub(crate) fn with_current_replicas(mut self, system: &dyn System) -> DrbdState {
         self.metadata = Rc::default();
-        match self.query_replicas(system) {
-            Ok(replicas) => self.replicas = replicas,
+        match self.replicas_in_kernel(system) {
+            Ok(mut replicas) => {
+                let mut missing = self.find_dark_links(system, &mut replicas);
+                for configured in &mut self.conf.resources {
+                    configured.missing_address = missing.remove(&configured.resource);
+                }
+                self.replicas = replicas;
+            }
             Err(why) => {
                 self.replicas.clear();
                 self.read_errors.push(format!("DRBD's roles: {why}"));
@@ -113,13 +130,24 @@ impl DrbdState {
         let boot_state = LazyCell::new(|| try_boot_state(system).unwrap_or_default());
         for replica in &mut self.replicas {
             replica.has_late_disk = replica.volumes.iter().any(|it| it.disk.is_lost())
-                && boot_state.late_disks.contains(&replica.resource);
+                && boot_state.late_disks.contains(&replica.resource)
+                && uptime(system).is_none_or(|it| it < LATE_DISK_LIMIT);
         }
         self
     }
 
     /// Asks the kernel again. drbd.conf is not read again.
     pub(crate) fn query_replicas(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
+        let mut replicas = self.replicas_in_kernel(system)?;
+        if self.major_version == Some(DrbdVersion::V84)
+            && replicas.iter().any(Replica::is_standalone)
+        {
+            self.find_dark_links(system, &mut replicas);
+        }
+        Ok(replicas)
+    }
+
+    fn replicas_in_kernel(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
         match self.major_version {
             Some(version) => drbd::replicas(system, version, &self.conf.resources),
             None => Ok(vec![]),

@@ -1,6 +1,7 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
 mod absent_peers;
+pub(crate) mod addresses;
 pub(crate) mod block_layers;
 mod bridges;
 mod capacity;
@@ -12,6 +13,7 @@ pub(crate) mod cluster_status;
 pub(crate) mod config_search;
 pub(crate) mod conflicts;
 mod damage;
+mod dark_links;
 pub(crate) mod details;
 mod direct_disks;
 mod disk_users;

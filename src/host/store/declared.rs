@@ -6,8 +6,9 @@ use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::watched_peers::WatchedPeer;
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use std::collections::BTreeSet;
 
 /// The hosts from which `disk move` has taken a replica. drbd.conf no longer names them, but they
 /// still have its volumes. An entry about this host keeps it from starting a guest on its old copy.
@@ -18,6 +19,16 @@ pub(crate) const FORMER_REPLICAS: Record<Vec<FormerReplica>> = Record::new(
         if_full: IfFull::KeepTwice,
         audit: Some(OwnFile::FormerReplicas),
         damage: Damage::UsesDuplicate,
+    },
+);
+
+/// The resources whose link DRBD 8.4 had given up at the timer's last run. A peer may be off for
+/// longer than the kernel keeps its log.
+pub(crate) const GIVEN_UP: Record<BTreeSet<ResourceName>> = Record::new(
+    "/run/xen-migrate/given-up.json",
+    Rules {
+        if_full: IfFull::RemoveOld,
+        ..Rules::CACHE
     },
 );
 

@@ -49,9 +49,10 @@ pub(crate) enum IfFull {
     SpareFile,
     /// Likewise, but a reboot leaves no record.
     SpareFileOnly,
-    /// For a safeguard that nobody could supply again. A second spare file in `/etc/xen` outlasts a
-    /// reboot, or is left empty to tell of a [`Record::lost_change`]. Against damage, the record
-    /// also has a duplicate.
+    /// For a safeguard that nobody could supply again. A second spare file, `/etc/xen/.unsaved-NAME`,
+    /// outlasts a reboot, or is left empty to tell of a [`Record::lost_change`]. If another write
+    /// fails, `.unsaved-NAME.lost` keeps that sign. Against damage, the record also has a duplicate,
+    /// `NAME.copy`.
     KeepTwice,
 }
 

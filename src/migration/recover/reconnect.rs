@@ -7,8 +7,8 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::migration::reconnect::{self, Reconnect};
-use crate::core::migration::split_brain::is_connected;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::migration::split_brain::{is_connected, is_standalone};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
@@ -21,14 +21,17 @@ use crate::peer::RemoteHost;
 /// Reconnects what it safely can, and returns whether it has tried anything. The caller reports
 /// what is still disconnected afterwards.
 pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
-    let mut disconnected = reconnect::find(&inspect(session)?);
+    let before = inspect(session)?;
+    let mut disconnected = reconnect::find(&before);
     if disconnected.is_empty() {
         return Ok(false);
     }
     // First a plain connect. Each `retain` connects one side, and drops the resources for which
     // that fails. A keeper connects only if its taker has: alone it would stay Connecting, and no
     // longer show the split brain by being StandAlone.
-    disconnected.retain(|reconnect| connect_taker(session, reconnect));
+    disconnected.retain(|reconnect| {
+        !taker_shows(is_standalone, reconnect, &before) || connect_taker(session, reconnect)
+    });
     disconnected.retain(|reconnect| connect_keeper(session, reconnect));
     // What is disconnected again after the handshake is a split brain.
     let mut snapshots = inspect_after_handshake(session)?;
@@ -42,7 +45,7 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
         snapshots = inspect_after_handshake(session)?;
     }
     for reconnect in &disconnected {
-        if has_worked(reconnect, &snapshots) {
+        if taker_shows(is_connected, reconnect, &snapshots) {
             let was_split = resolved.contains(reconnect);
             session.context.out(describe(reconnect, was_split));
         }
@@ -107,12 +110,17 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     done.is_ok()
 }
 
-fn has_worked(reconnect: &Reconnect, snapshots: &[DomuSnapshot]) -> bool {
+/// Whether the taker's link to the keeper is in this state.
+fn taker_shows(
+    has_state: fn(&ResourceSnapshot, &HostName) -> bool,
+    reconnect: &Reconnect,
+    snapshots: &[DomuSnapshot],
+) -> bool {
     let taker = snapshots
         .iter()
         .find(|snapshot| snapshot.host == reconnect.taker);
     let resource = taker.and_then(|snapshot| snapshot.any_replica(&reconnect.resource));
-    resource.is_some_and(|resource| is_connected(resource, &reconnect.keeper))
+    resource.is_some_and(|resource| has_state(resource, &reconnect.keeper))
 }
 
 fn describe(reconnect: &Reconnect, was_split: bool) -> Message {

@@ -85,6 +85,7 @@ fn missing_peer_or_disk(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Op
             found.problem,
             Problem::NotConnected { .. }
                 | Problem::DrbdDown(_)
+                | Problem::AddressMissing(..)
                 | Problem::LocalDiskFailed { .. }
                 | Problem::PeerDiskFailed { .. }
         )

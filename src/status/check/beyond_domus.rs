@@ -148,7 +148,7 @@ fn stray_replicas(
     for domu in status.domus() {
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
         if is_disconnected && !checked.contains(&domu.name) {
-            let what = msg!("DRBD is StandAlone, probably a split brain");
+            let what = msg!("DRBD is StandAlone");
             let note = Note::new(what, [Advice::compare_sides()]);
             found.push(Finding::of_stray_replica(&domu.name, note));
         }

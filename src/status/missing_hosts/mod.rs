@@ -164,9 +164,9 @@ impl<'a> MissingHosts<'a> {
     fn advice_if_dead(&self, dead: &HostName) -> Vec<Advice> {
         let this_host = &self.fleet.here.host;
         let (mut orphans, plan) = self.orphans_if_dead(dead);
-        orphans
-            .to_start
-            .retain(|orphan| !self.needs_only_a_start(&orphan.domu));
+        for list in [&mut orphans.to_start, &mut orphans.stopped_at_home] {
+            list.retain(|orphan| !self.needs_only_a_start(&orphan.domu, dead));
+        }
         let mut advice = Vec::new();
         advice.extend(self.what_pacemaker_starts(dead));
         advice.extend(self.where_they_can_start(&orphans.to_start, &plan));
@@ -190,12 +190,14 @@ impl<'a> MissingHosts<'a> {
 
     /// Whether the domU has a problem of its own that advises `start`. Its absent hosts count as
     /// dead already then, so a failover would only be a second way to do the same.
-    fn needs_only_a_start(&self, name: &DomuName) -> bool {
+    fn needs_only_a_start(&self, name: &DomuName, dead: &HostName) -> bool {
         let Some(domu) = self.domus.iter().find(|domu| domu.name == *name) else {
             return false;
         };
         let mut problems = domu.problems().into_iter();
-        domu.is_taken_over() && problems.any(|found| found.problem == Problem::Stopped)
+        let counts_as_dead =
+            domu.is_taken_over() || self.fleet.has_been_absent_since_declared(dead);
+        counts_as_dead && problems.any(|found| found.problem == Problem::Stopped)
     }
 
     /// Names the domUs that may be on the dead host and are left to Pacemaker, if there are any.

@@ -21,6 +21,7 @@ use crate::core::cluster::plan::{ClusterFacts, ClusterWish};
 use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
 use crate::core::cluster::watchdog::XEN_DRIVER;
+use crate::core::config::settings::SettingsFile;
 use crate::core::words::advice::Advice;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
@@ -29,6 +30,7 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, has_host, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
+use crate::host::store::settings;
 use crate::msg;
 use crate::system::{SleepEnd, To};
 use qnetd::Qnetd;
@@ -57,6 +59,8 @@ pub(super) fn set_up(
         watchdog: args.watchdog,
         qdevice: None,
         no_qdevice: args.no_qdevice,
+        accepts_one_network: settings::read_without_warnings(context.system, SettingsFile::Migrate)
+            .accepts_one_network,
     };
     if let Some(host) = &args.qdevice {
         wish.qdevice = Some(qnetd::locate(context.system, host)?);
@@ -70,6 +74,11 @@ pub(super) fn set_up(
     print_plan(context, &config);
     print_watchdogs(context, &facts, &config);
     switches::print_limit(context, &config, &reports);
+    for (host, member) in &facts.0 {
+        for problem in &member.carrier_problems {
+            context.warn(msg!("Warning: {}: {}", host, problem));
+        }
+    }
 
     let command = format!(
         "{}{}{}",

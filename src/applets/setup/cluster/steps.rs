@@ -15,6 +15,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::core::words::stored_note::StoredNote;
 use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
+use crate::host::observe::addresses::carrier_problems;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cib, cluster_installation, cluster_status};
@@ -136,6 +137,7 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
         key_digest: read(system, AUTHKEY)?.map(|key| hex(&Sha256::digest(key))),
         is_in_maintenance: cluster_maintenance::read(system).is_some(),
         drbd_addresses: drbd.conf.addresses.clone(),
+        carrier_problems: carrier_problems(system, &drbd.conf),
         has_drbd9: drbd.major_version == Some(DrbdVersion::V9),
         unprotected: cluster_status::unprotected_resources(system, &drbd),
         ..membership(system)?

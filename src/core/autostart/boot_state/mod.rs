@@ -80,6 +80,9 @@ pub struct BootState {
     /// Resources whose backing device has not appeared since the boot. It is attached when it does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_disks: Vec<ResourceName>,
+    /// Those of them that have been down ever since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub down_since_boot: Vec<ResourceName>,
 }
 
 /// The decisions about one config since the boot.

@@ -210,6 +210,7 @@ impl<'a> Domu<'a> {
             how_to_recover: self.how_to_recover(on, &problem),
             connect_refusal,
             would_bridge_a_split,
+            has_writers_apart: problem == Problem::StandAlone && self.has_writers_apart(),
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,

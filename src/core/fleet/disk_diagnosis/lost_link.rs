@@ -54,7 +54,11 @@ impl<'a> Domu<'a> {
         }
         self.first_host_that_wants_it()?;
         let is_fit = |on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>| {
-            let mut lost = disk.links.iter().filter(|link| !link.is_connected());
+            let lost = disk.links.iter().filter(|link| !link.is_connected());
+            let is_dead = |link: &DrbdLink<'_>| self.leads_to_dead_host(disk, link);
+            // If only dead hosts are lost, the stop is reported without any link.
+            let has_living = lost.clone().any(|link| !is_dead(link));
+            let mut lost = lost.filter(|link| !has_living || !is_dead(link));
             !disk.is_shared()
                 && disk
                     .configured

@@ -33,6 +33,10 @@ impl<'a> Domu<'a> {
             if on.has_read_errors() {
                 return Vec::new();
             }
+            if let Some(address) = disk.configured.and_then(|it| it.missing_address) {
+                let command = connect::command_to_bring_up(name, disk.configured);
+                return vec![Problem::AddressMissing(name.clone(), address, command)];
+            }
             return vec![Problem::DrbdDown(name.clone())];
         }
         let mut problems = Vec::from_iter(self.role_problem(on, disk));
@@ -165,7 +169,8 @@ impl<'a> Domu<'a> {
     ) -> Option<Problem> {
         // An unfinished migration and a StandAlone shared resource are problems of their own.
         let is_reported_otherwise = on.has_migration_in_flight() || disk.is_shared();
-        if on.running_domain().is_none() || is_reported_otherwise {
+        // A link that DRBD has given up shows no more of the other host than a cut one.
+        if on.running_domain().is_none() || is_reported_otherwise || disk.replica.has_given_up {
             return None;
         }
         let link = disk

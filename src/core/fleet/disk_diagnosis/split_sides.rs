@@ -92,7 +92,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Two connected hosts both count what a third has missed, and are one side.
-    fn has_writers_apart(&self) -> bool {
+    pub(in crate::core::fleet) fn has_writers_apart(&self) -> bool {
         let writers = self.writers();
         writers.iter().filter_map(|host| self.on(host)).any(|on| {
             let mut lost = on.exclusive_disk_links().filter(|it| !it.is_connected());
@@ -131,9 +131,17 @@ impl<'a> Domu<'a> {
 
     /// The hosts that have written without a peer.
     fn writers(&self) -> Vec<&'a HostName> {
-        let hosts = self.hosts.iter();
+        let hosts = self.hosts.iter().filter(|on| !self.is_only_older(on));
         let writers = hosts.filter(|on| on.kib_written_alone().is_some_and(|kib| kib > 0));
         writers.map(|on| on.host).collect()
+    }
+
+    /// Whether another host has gone on from each of its disks. Its marks are those of a crash then.
+    fn is_only_older(&self, on: &DomuOnHost<'a>) -> bool {
+        on.exclusive_disks().all(|disk| {
+            let mut others = self.disks().filter(|it| it.name() == disk.name());
+            others.any(|other| disk.replica.is_idle_and_older_than(other.replica))
+        })
     }
 
     /// One line: `web: dom0-alpha 4 MiB, dom0-beta 1 MiB (runs it)`.

@@ -258,6 +258,7 @@ impl<'a> InventoryIndex<'a> {
                     peer: None,
                     has_connection: false,
                     is_diskless: false,
+                    has_fencing: false,
                 }),
             }
         }

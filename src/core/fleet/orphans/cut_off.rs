@@ -12,7 +12,7 @@ use crate::core::replication::connect;
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::words::names::{HostName, ResourceName, has_host};
 use crate::msg;
 
 /// A host that answers, and is not connected to one disk of the host that would start the domU.
@@ -136,7 +136,7 @@ impl<'a> Domu<'a> {
         let is_unread = own.is_none() || theirs.replica.data_generation.is_none();
         let age = if asked_for == AskedFor::Plan && is_unread {
             let may_yield = can_show_age(theirs.replica, theirs.configured, us)
-                && !theirs.replica.is_standalone();
+                && (!theirs.replica.is_standalone() || theirs.configured.has_fencing());
             may_yield.then_some(Age::Equal)
         } else {
             age_of(theirs, &disk.links, own?)
@@ -153,6 +153,27 @@ impl<'a> Domu<'a> {
             .cut_off_hosts(self.on(host)?, AskedFor::Plan)
             .into_iter();
         Some(self.objection_to(&hosts.find(|it| !it.verdict.allows_start())?))
+    }
+
+    /// A silent host that `host` has lost too, and without whose death it starts nothing. The one on
+    /// which the domU was last is implied.
+    pub(crate) fn unnamed_silent_host(
+        &self,
+        host: &HostName,
+        dead: &[HostName],
+    ) -> Option<HostName> {
+        let (fleet, on) = (self.fleet?, self.on(host)?);
+        let last = self.location.host().or(on.state_entry.map(|it| &it.host));
+        let lost = on
+            .exclusive_disk_links()
+            .filter(|link| !link.is_connected());
+        let mut hosts = lost.flat_map(|link| &link.hosts);
+        let found = hosts.find(|it| {
+            fleet.may_be_dead(it)
+                && !has_host(dead, it)
+                && !last.is_some_and(|last| last.same_host(it))
+        });
+        found.cloned()
     }
 
     /// Says why that host is not connected, and what helps.
@@ -176,7 +197,8 @@ impl<'a> Domu<'a> {
             OwnCommand::Disks.as_see()
         } else {
             // `drbdadm up` also connects, so where that is not safe, other advice takes its place.
-            let bring_up = Advice::Fix(format!("drbdadm up {name}"));
+            let theirs = cut_off.there.disk(name).and_then(|it| it.configured);
+            let bring_up = Advice::Fix(connect::command_to_bring_up(name, theirs));
             connect::guard_adjust_advice(bring_up, disk.configured, None)
         };
         Note::new(

@@ -245,10 +245,12 @@ impl DiskOnHost<'_> {
     /// * It is shared. [`DomuOnHost::can_start`] rules that out altogether while it is StandAlone.
     /// * It is Primary, so this host is the one that has gone on.
     /// * A migration in flight has disconnected it, and only from third hosts.
+    /// * It has fencing, and no writes of its own.
     pub(crate) fn is_suspect_as_standalone(&self) -> bool {
+        let mut standalone = self.links.iter().filter(|it| it.is_standalone());
         !self.is_shared()
             && !self.is_primary()
-            && self.replica.is_standalone()
+            && standalone.any(|it| !it.is_standalone_but_idle())
             && !self.is_disconnected_for_migration
     }
 }

@@ -80,6 +80,9 @@ impl RehearsedGuest<'_, '_> {
     /// Why a standby cannot start the domU. Its disks are checked first, and then its config.
     fn obstacle_on_standby(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
         let host = standby.host.clone();
+        if standby.has_read_errors() && !standby.disks.iter().all(|it| it.replica.is_up()) {
+            return FailoverObstacle::Unreadable(host);
+        }
         if let Some(disk) = standby.disks.iter().find(|disk| disk.has_failed()) {
             return FailoverObstacle::DiskFailed(host, disk.name().clone());
         }

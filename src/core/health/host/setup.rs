@@ -25,6 +25,9 @@ pub(super) fn check(
     for damaged in &health.damaged_files {
         findings.push(warning_of(facts, host, "damaged", &damaged.problem));
     }
+    for problem in &health.carrier_problems {
+        findings.push(Finding::warning(host, "carrier", problem.clone()));
+    }
     for problem in &health.config_problems {
         let advice = problem
             .advice()

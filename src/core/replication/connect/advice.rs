@@ -59,6 +59,15 @@ pub(crate) fn commands_for_links<'a>(
     commands.join("; ")
 }
 
+/// drbdadm brings nothing up without the address. One on the loopback does for that, and is in
+/// nobody's way when the card has it again.
+pub(crate) fn command_to_bring_up(name: &ResourceName, config: Option<&ResourceConfig>) -> String {
+    match config.and_then(|it| it.missing_address) {
+        Some(address) => format!("ip address replace {address} dev lo && drbdadm up {name}"),
+        None => format!("drbdadm up {name}"),
+    }
+}
+
 impl ConnectRefusal {
     /// The advice to remove the `after-sb` policies, so that DRBD leaves a split brain to a person.
     pub(crate) fn advice_to_remove_policies(&self) -> Advice {

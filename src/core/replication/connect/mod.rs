@@ -19,7 +19,8 @@ mod advice;
 mod link_end;
 
 pub(crate) use advice::{
-    command_for_peer, commands_for_links, guard_adjust_advice, guard_connect_advice,
+    command_for_peer, command_to_bring_up, commands_for_links, guard_adjust_advice,
+    guard_connect_advice,
 };
 pub(crate) use link_end::LinkEnd;
 

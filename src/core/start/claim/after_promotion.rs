@@ -17,7 +17,7 @@
 
 use super::{Proof, proof_from_drbd};
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::words::message::Message;
 use crate::core::words::names::join;
 use crate::msg;
@@ -69,13 +69,15 @@ fn is_still_proved(replica: &Replica, configured: &ResourceConfig, original_proo
     let links = links(replica, Some(configured));
     // A connected Secondary is harmless. Each other peer must still be as the proof has found it.
     let mut others = links.iter().filter(|link| !link.is_secondary());
+    let is_absent = |link: &DrbdLink<'_>| {
+        link.is_trying_to_connect() || (link.is_standalone() && link.has_fencing)
+    };
     match original_proof {
-        // A peer that is StandAlone by now may have come back, and been refused as a split brain.
-        Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh => {
-            others.all(DrbdLink::is_trying_to_connect)
+        // `check_no_peer_turned_away` objects to a link that has become StandAlone meanwhile.
+        Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh => others.all(is_absent),
+        Proof::PeersWithoutData => {
+            others.all(|link| is_absent(link) && (link.is_diskless || link.is_outdated()))
         }
-        Proof::PeersWithoutData => others
-            .all(|link| link.is_trying_to_connect() && (link.is_diskless || link.is_outdated())),
         // Here StandAlone is expected: the move itself has disconnected the peers.
         Proof::DisconnectedForMove => others
             .all(|link| link.is_standalone() || (link.is_trying_to_connect() && link.is_diskless)),
@@ -100,6 +102,19 @@ pub fn check_no_peer_lost(before: &Replica, after: &Replica) -> Result<(), Messa
                 after.resource,
                 peer.name
             ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no link has become StandAlone during the promotion. Its peer may have come back, and
+/// been refused as a split brain.
+pub(crate) fn check_no_peer_turned_away(before: &Replica, after: &Replica) -> Result<(), Message> {
+    let is_standalone = |peer: &&Peer| peer.connection == Connection::StandAlone;
+    for peer in after.peers.iter().filter(is_standalone) {
+        let mut known = before.peers.iter().filter(is_standalone);
+        if !after.has_given_up && !known.any(|it| it.name == peer.name) {
+            return Err(msg!("DRBD {} is StandAlone", after.resource));
         }
     }
     Ok(())

@@ -19,6 +19,7 @@ mod new_domu;
 mod options;
 mod proofs;
 
+pub(crate) use after_promotion::check_no_peer_turned_away;
 pub use after_promotion::{check_after_promotion, check_no_peer_lost};
 pub use new_domu::{NewDomuState, new_domu_state};
 pub(crate) use options::option_changes;
@@ -167,6 +168,20 @@ mod tests {
         assert!(check_no_peer_lost(&connected, &cut_off).is_err());
         assert!(check_no_peer_lost(&connected, &connected).is_ok());
         assert!(check_no_peer_lost(&cut_off, &cut_off).is_ok());
+    }
+
+    #[test]
+    fn only_a_link_that_has_just_become_standalone_shows_a_peer() {
+        let with = |connection| {
+            let mut replica = promoted();
+            replica.peers[0].connection = connection;
+            replica
+        };
+        let (waiting, mut alone) = (with(Connection::Connecting), with(Connection::StandAlone));
+        assert!(check_no_peer_turned_away(&waiting, &alone).is_err());
+        assert!(check_no_peer_turned_away(&alone, &alone).is_ok());
+        alone.has_given_up = true;
+        assert!(check_no_peer_turned_away(&waiting, &alone).is_ok());
     }
 
     #[test]

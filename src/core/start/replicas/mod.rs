@@ -69,8 +69,9 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
 pub(super) fn objection_to_resource_down(facts: &StartFacts<'_>, name: &ResourceName) -> Note {
     // `drbdadm up` also connects. If that is not safe, other advice takes its place. The kernel has
     // no replica to judge by, so only drbd.conf decides.
-    let up = Advice::Fix(format!("drbdadm up {name}"));
-    let advice = connect::guard_adjust_advice(up, facts.resource_config(name), None);
+    let configured = facts.resource_config(name);
+    let up = Advice::Fix(connect::command_to_bring_up(name, configured));
+    let advice = connect::guard_adjust_advice(up, configured, None);
     Note::new(msg!("DRBD {} is down", name), Some(advice))
 }
 

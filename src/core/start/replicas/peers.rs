@@ -165,7 +165,7 @@ fn objection_to_standalone(
             advice_to_fail_over(facts, &link.display_name()),
         ]
     };
-    let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
+    let what = msg!("DRBD {} is StandAlone", name);
     Note::new(what, advice)
 }
 

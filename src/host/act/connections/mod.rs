@@ -9,6 +9,7 @@
 //! [`permit`] gathers the facts for that.
 
 mod permit;
+pub(crate) mod resume;
 pub(crate) mod stuck;
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};

@@ -23,15 +23,25 @@ pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<b
     Some(enabled.iter().any(is_wanted))
 }
 
+fn enabled_units(system: &dyn System) -> Vec<String> {
+    let mut enabled = Vec::new();
+    for folder in [SYSTEMD_WANTS_FOLDER, DRBD_WANTS_FOLDER] {
+        enabled.extend(system.list(Path::new(folder)).unwrap_or_default());
+    }
+    enabled
+}
+
+/// The unit that brings up only this resource, if it is enabled.
+pub(crate) fn own_unit(system: &dyn System, resource: &ResourceName) -> Option<String> {
+    Some(unit_of(resource)).filter(|unit| enabled_units(system).contains(unit))
+}
+
 /// If resources are brought up one by one at boot: those that are not, each with its unit.
 pub(super) fn resources_without_unit<'a>(
     system: &dyn System,
     resources: &'a [ResourceConfig],
 ) -> Vec<(&'a ResourceName, String)> {
-    let mut enabled = Vec::new();
-    for folder in [SYSTEMD_WANTS_FOLDER, DRBD_WANTS_FOLDER] {
-        enabled.extend(system.list(Path::new(folder)).unwrap_or_default());
-    }
+    let enabled = enabled_units(system);
     let has = |start: &str| enabled.iter().any(|unit| unit.starts_with(start));
     // Our own cluster leaves DRBD to the boot.
     let has_other_cluster = || has("pacemaker") && cluster_status::our_config(system).is_none();
@@ -56,10 +66,24 @@ fn unit_of(resource: &ResourceName) -> String {
     format!("drbd@{instance}.target")
 }
 
-/// Whether the evacuation is enabled, as a unit or else as an init script.
 pub(crate) fn evacuates_at_shutdown(system: &dyn System) -> bool {
-    const SERVICE: &str = "xen-drbd-evacuate";
+    is_enabled(system, "xen-drbd-evacuate")
+}
+
+/// Whether the service is enabled that brings up all resources.
+pub(crate) fn has_drbd_service(system: &dyn System) -> bool {
+    is_enabled(system, "drbd")
+}
+
+/// As a unit, or else as an init script.
+fn is_enabled(system: &dyn System, service: &str) -> bool {
     let links = system.list(Path::new("/etc/rc2.d")).unwrap_or_default();
-    let starts_script = |link: &String| link.starts_with('S') && link.ends_with(SERVICE);
-    starts_at_boot(system, &[SERVICE]) == Some(true) || links.iter().any(starts_script)
+    let starts_script = |link: &String| {
+        let name = link
+            .strip_prefix('S')
+            .map(|it| it.trim_start_matches(char::is_numeric));
+        name == Some(service)
+    };
+    starts_at_boot(system, &[&format!("{service}.service")]) == Some(true)
+        || links.iter().any(starts_script)
 }

@@ -13,7 +13,9 @@ mod boot_services;
 mod mistakes;
 mod warnings;
 
-pub(crate) use boot_services::{DRBD_BOOT_SERVICES, evacuates_at_shutdown, starts_at_boot};
+pub(crate) use boot_services::{
+    DRBD_BOOT_SERVICES, evacuates_at_shutdown, has_drbd_service, own_unit, starts_at_boot,
+};
 pub(crate) use warnings::ConflictingServices;
 
 use crate::core::words::advice::Advice;

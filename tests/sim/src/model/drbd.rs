@@ -151,6 +151,9 @@ pub struct Replica {
     /// Its backing device is not there yet.
     #[serde(default)]
     pub is_late: bool,
+    /// It is down, and its disk has not been attached since the boot.
+    #[serde(default)]
+    pub has_missed_the_boot: bool,
     /// The states in the meta data, while no attach has succeeded since the boot.
     #[serde(default)]
     pub unattached: Option<Vec<Disk>>,
@@ -210,6 +213,9 @@ pub struct Replica {
 pub struct PeerLink {
     /// StandAlone, Connecting or Connected.
     pub state: Connection,
+    /// It is StandAlone for want of its address.
+    #[serde(default)]
+    pub has_given_up: bool,
     /// Whether a resync runs, and in which direction.
     pub replication: Replication,
     /// The peer's role as shown here.
@@ -336,6 +342,7 @@ impl Replica {
             broken: false,
             size_limit: None,
             is_late: false,
+            has_missed_the_boot: false,
             unattached: None,
             quorate: false,
             suspended_by_user: false,
@@ -429,6 +436,11 @@ impl Replica {
         !self.options.quorum || self.quorate
     }
 
+    /// Whether its disk has been attached since the boot.
+    pub(crate) fn was_attached(&self) -> bool {
+        self.unattached.is_none() && !self.has_missed_the_boot
+    }
+
     pub fn is_diskless(&self) -> bool {
         self.disks.iter().all(|disk| *disk == Disk::Diskless)
     }
@@ -503,6 +515,7 @@ impl Replica {
         self.size_limit = None;
         if let Some(disks) = self.unattached.take() {
             self.disks = disks;
+            self.has_missed_the_boot = true;
         }
         if !self.broken
             && !self.blank
@@ -521,6 +534,7 @@ impl Replica {
             link.state = Connection::StandAlone;
             link.suspended = false;
             link.was_lost = false;
+            link.has_given_up = false;
             link.discard = false;
             link.forget();
             // The meta data has one flag for both.
@@ -534,6 +548,7 @@ impl PeerLink {
     pub fn new(volumes: usize) -> PeerLink {
         PeerLink {
             state: Connection::StandAlone,
+            has_given_up: false,
             replication: Replication::Off,
             seen_role: Role::Unknown,
             seen_disks: vec![Disk::Unknown; volumes],
@@ -864,6 +879,7 @@ impl Fleet {
             replica.disks.fill(Disk::Diskless);
         }
         replica.up = true;
+        replica.has_missed_the_boot = false;
         replica.role = Role::Secondary;
         replica.options = replica.configured.clone();
         self.learn_peers(host, resource);

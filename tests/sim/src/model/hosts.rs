@@ -5,6 +5,7 @@ mod cpu;
 pub use cpu::Cpu;
 
 use crate::hotplug::HotplugState;
+use crate::model::cable::DirectCable;
 use crate::model::lvm::{Group, LogicalVolume};
 
 use crate::model::{Domain, Fleet, Millis, Pid};
@@ -39,6 +40,9 @@ pub struct Host {
     /// Its address in a network that only DRBD uses.
     #[serde(default)]
     pub second_address: Option<String>,
+    /// That network is a direct cable to the other hosts that have one.
+    #[serde(default)]
+    pub direct_cable: Option<DirectCable>,
     /// Other names that resolve to it.
     pub aliases: Vec<String>,
     pub powered: bool,
@@ -168,6 +172,7 @@ impl Host {
             fqdn: format!("{name}.example.org"),
             address: format!("192.0.2.{number}"),
             second_address: None,
+            direct_cable: None,
             aliases: Vec::new(),
             powered: true,
             outlets_off: BTreeSet::new(),
@@ -346,9 +351,14 @@ impl Fleet {
         host.files.forget_below("/run/");
         let up = host.drbd_at_boot;
         self.log(format!("{name}: booted"));
+        self.start_networkd(name);
         if up && self.read_resource_files(name).is_ok() {
             for resource in self.resources_of(name) {
-                self.drbd_up(name, &resource);
+                if self.has_drbd_address(name) {
+                    self.drbd_up(name, &resource);
+                } else if let Some(replica) = self.replica_mut(name, &resource) {
+                    replica.has_missed_the_boot = true;
+                }
             }
         }
         self.settle_links();

@@ -281,7 +281,7 @@ impl Fleet {
             let volume = self.host(host).volumes.iter().find(|it| it.path() == path);
             // An attach writes to the metadata.
             let resource = self.resource_on(host, &path);
-            let writes = match resource.map(|it| it.on[host].unattached.is_none()) {
+            let writes = match resource.map(|it| it.on[host].was_attached()) {
                 Some(was_attached) => usize::from(was_attached),
                 None => volume.map_or(0, |it| it.overwritten.len()),
             };

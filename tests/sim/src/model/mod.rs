@@ -4,6 +4,7 @@
 //! generator. The programs (`crate::programs`) print this state, and change it only through the
 //! functions here.
 
+pub mod cable;
 mod comparison;
 mod disks;
 pub mod domu_config;

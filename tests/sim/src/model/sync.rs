@@ -300,6 +300,7 @@ impl Fleet {
         }
         link.state = Connection::Connecting;
         link.discard = discard;
+        link.has_given_up = false;
         self.settle_links();
         if self
             .link_mut(host, resource, peer)

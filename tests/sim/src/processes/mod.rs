@@ -59,7 +59,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 27] = [
+pub const SIMULATED: [&str; 28] = [
     "drbdmeta",
     "lvcreate",
     "lvm",
@@ -82,6 +82,7 @@ pub const SIMULATED: [&str; 27] = [
     "hostname",
     "uname",
     "getent",
+    "dmesg",
     "dd",
     "xen-cpuid",
     "ip",

@@ -66,6 +66,14 @@ fn action(
     };
     let up = replica.up;
     match command {
+        "up" | "adjust" | "connect" | "net-options" if !f.has_drbd_address(host) => {
+            let address = f.host(host).drbd_address();
+            let place = format!("drbd.d/{name}.res:1: in resource {name}, on {host}");
+            Printed::fail(
+                10,
+                format!("{place}:\n\tIP {address} not found on this host.\n"),
+            )
+        }
         "create-md" => drbdadm_disk::create_md(f, host, arguments, name),
         "up" | "adjust" | "attach" if replica.blank => {
             drbdadm_disk::no_meta_data(arguments.generation, resource, "apply-al")

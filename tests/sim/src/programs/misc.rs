@@ -1,6 +1,7 @@
 //! Small programs (`hostname`, `ip`, `ssh-keygen` and so on), and the files in `/proc` and `/sys`.
 
 use crate::Lab;
+use crate::model::Fleet;
 use crate::programs::{Ctx, Printed, drbd_text, pacemaker};
 use xen_drbd::core::drbd::DrbdVersion;
 
@@ -47,6 +48,11 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("getent", [database, name]) => getent(ctx, database, name),
         ("xen-cpuid", ["-p", domain @ ..]) => xen_cpuid(ctx, domain.first().copied()),
         ("ip", args) => ip(ctx, args),
+        ("dmesg", _) => Printed::ok(ctx.lab.with(|f| f.kernel_log(ctx.host))),
+        ("systemctl", ["start", .., unit]) if unit.starts_with("drbd@") => {
+            let name = unit.trim_start_matches("drbd@").trim_end_matches(".target");
+            super::drbdadm::run(ctx, &["adjust", &name.replace("\\x2d", "-")])
+        }
         ("ssh-keygen", ["-R", host] | ["-f", _, "-R", host]) => super::host_keys::forget(ctx, host),
         ("ssh-keygen", ["-F", host, "-f", path]) => super::host_keys::find(ctx, host, path),
         ("ssh-keygen", args) => keygen(ctx, args),
@@ -177,6 +183,15 @@ fn ip(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
                 )),
             }
         }
+        ["address", "show"] => Printed::ok(ctx.lab.with(|f| addresses(f, ctx.host))),
+        ["address", verb @ ("replace" | "del"), _, "dev", "lo"] => {
+            ctx.lab.with(|f| {
+                if let Some(cable) = &mut f.host_mut(ctx.host).direct_cable {
+                    cable.has_address_on_loopback = *verb == "replace";
+                }
+            });
+            Printed::ok("")
+        }
         ["link", "show", "type", "bridge"] | ["link", "show"] | ["link"] => {
             let bridges = ctx.lab.with(|f| f.host(ctx.host).bridges.clone());
             let mut out = String::new();
@@ -202,6 +217,22 @@ fn ip(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         }
         _ => Printed::fail(255, "Object is unknown, try \"ip help\".\n"),
     }
+}
+
+/// `ip -o address show`
+fn addresses(f: &Fleet, host: &str) -> String {
+    let here = f.host(host);
+    let mut found = vec![(1, "lo", "127.0.0.1"), (3, "xenbr0", here.address.as_str())];
+    match &here.second_address {
+        Some(address) if f.has_address_on_card(host) => found.push((9, "eth9", address)),
+        Some(address) if f.has_drbd_address(host) => found.push((1, "lo", address)),
+        _ => {}
+    }
+    let mut lines = String::new();
+    for (index, name, address) in found {
+        lines += &format!("{index}: {name}    inet {address}/24 scope global {name}\n");
+    }
+    lines
 }
 
 /// Writes two files that look like a key pair. The part after the key type is unique.

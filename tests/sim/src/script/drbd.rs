@@ -20,6 +20,10 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["drbd-network"] => {
             lab.with(|fleet| fleet.hosts.values_mut().for_each(Host::add_drbd_network))
         }
+        ["direct-cable", one, other] => lab.with(|fleet| {
+            fleet.add_direct_cable(one);
+            fleet.add_direct_cable(other);
+        }),
         ["storage"] => lab.with(|fleet| {
             fleet.add_storage();
             for host in fleet.hosts.values_mut() {

@@ -214,6 +214,7 @@ impl Pair {
             unrecognized_line: None,
             data_generation: None,
             has_late_disk: false,
+            has_given_up: false,
         }
     }
 

@@ -283,6 +283,7 @@ impl SystemState {
             }],
             auto_promote: false,
             quorum: false,
+            missing_address: None,
         }
     }
 

@@ -29,12 +29,18 @@ pub(super) fn diskless_target_problem(
 }
 
 /// The problem of a resource that the target does not show. If drbd.conf of the source gives it to
-/// other hosts only, the target is the wrong choice. Otherwise the target lacks the file.
-pub(super) fn missing_resource_problem(on_source: &ResourceSnapshot, to: &HostName) -> DiskProblem {
+/// other hosts only, the target is the wrong choice. Otherwise the target lacks the file, or is blank.
+pub(super) fn missing_resource_problem(
+    on_source: &ResourceSnapshot,
+    there: &DomuSnapshot,
+) -> DiskProblem {
+    let to = &there.host;
     let (name, configured) = (&on_source.replica.resource, &on_source.configured);
     let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
     let advice = if configured.hosts().next().is_some() && !configured.has_host(to) {
         advice_to_use_hosts_with_disks()
+    } else if there.lost_replicas.contains(name) {
+        Advice::rebuild_disks(&[name], to)
     } else {
         Advice::Do(msg!(
             "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",

@@ -104,8 +104,8 @@ impl Checks<'_> {
 
     /// What to advise if the source turns out to have lost a connection.
     ///
-    /// `None` if its connections need no check, because the resource is down on the target. That
-    /// explains the loss, and the check of the target reports it.
+    /// `None` if its connections need no check, because the resource is down or absent on the target.
+    /// That explains the loss, and the check of the target reports it.
     fn link_advice_on_source(
         &self,
         on_source: &ResourceSnapshot,
@@ -121,7 +121,7 @@ impl Checks<'_> {
             }
             return Some(Advice::compare_sides());
         }
-        let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
+        let is_down_there = on_target.is_none_or(|target| !target.replica.is_up())
             && self.there.is_some_and(|there| there.read_errors.is_empty());
         (!is_down_there).then(advice_to_restore_link)
     }
@@ -138,7 +138,7 @@ impl Checks<'_> {
             return;
         };
         let Some(on_target) = on_target else {
-            let problem = drbd_conf::missing_resource_problem(on_source, to);
+            let problem = drbd_conf::missing_resource_problem(on_source, there);
             return self.add_problem(Check::Drbd, Some(problem));
         };
         let required_role = Some(Role::Secondary);
@@ -151,8 +151,12 @@ impl Checks<'_> {
         let device_problem = drbd_conf::device_problem(here, &there.host, on_target);
         self.add_problem(Check::Drbd, device_problem);
 
-        let option_problem =
-            drbd_conf::differing_option_problem(on_source, &here.host, on_target, to);
+        // The target has to change its options too, and to restore them afterwards.
+        let option_problem = if on_target.replica.is_up() && on_target.options.is_none() {
+            drbd_conf::dual_primary_problem(there, on_target)
+        } else {
+            drbd_conf::differing_option_problem(on_source, &here.host, on_target, to)
+        };
         self.add_problem(Check::DualPrimary, option_problem);
 
         // The target's protocol counts too, or the domU could leave and not return.
