@@ -5,6 +5,7 @@
 //! [`System::watch`](super::System::watch) runs, such as `xl migrate`. Its *transport* is the child
 //! process that carries the memory stream.
 
+use super::System;
 use crate::system::text::quoted;
 use std::fmt;
 use std::time::Duration;
@@ -116,6 +117,12 @@ impl Call {
     pub fn with_time_limit(mut self, limit: Duration) -> Call {
         self.limit = Some(limit);
         self
+    }
+
+    /// Runs the call, and returns its standard output if it has succeeded.
+    pub(crate) fn stdout_on(&self, system: &dyn System) -> Option<String> {
+        let output = system.run(self).ok().filter(Output::is_success)?;
+        Some(output.stdout)
     }
 
     /// See [`Call::is_change`].

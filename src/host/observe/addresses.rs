@@ -1,30 +1,21 @@
-//! Reads the addresses of this host, and finds out whether DRBD's would go with the carrier.
-//!
-//! A direct cable has no carrier while the peer is off. By default, systemd-networkd and
-//! NetworkManager then remove the address.
+//! Reads the addresses of this host.
 
-use crate::core::words::message::Message;
-use crate::core::words::names::unique;
-use crate::drbd::ParsedDrbdConf;
-use crate::host::observe::bridges;
-use crate::msg;
 use crate::system::{Call, System};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::Path;
 use std::time::Duration;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interface that has an address.
 pub(super) struct AddressHolder {
-    index: u32,
-    name: String,
+    pub index: u32,
+    pub name: String,
 }
 
 /// The interface of each address. `None`: that cannot be read.
 pub(super) fn read(system: &dyn System) -> Option<BTreeMap<IpAddr, AddressHolder>> {
-    let listed = output_of(system, "ip", &["-o", "address", "show"])?;
+    let listed = query(system, "ip", &["-o", "address", "show"])?;
     let found = BTreeMap::from_iter(listed.lines().filter_map(parse_address));
     // Every host has its loopback.
     (!found.is_empty()).then_some(found)
@@ -39,115 +30,8 @@ fn parse_address(line: &str) -> Option<(IpAddr, AddressHolder)> {
     Some((address, AddressHolder { index, name }))
 }
 
-/// A warning for each address of DRBD that would go with its carrier.
-pub(crate) fn carrier_problems(system: &dyn System, conf: &ParsedDrbdConf) -> Vec<Message> {
-    let has_manager = ["/run/systemd/netif/links", "/run/NetworkManager/devices"]
-        .iter()
-        .any(|folder| {
-            system
-                .list(Path::new(folder))
-                .is_ok_and(|it| !it.is_empty())
-        });
-    let Some(present) = has_manager.then(|| read(system)).flatten() else {
-        return Vec::new();
-    };
-    let mut problems = Vec::new();
-    for address in unique(conf.own_addresses.values().flatten()) {
-        if let Some(interface) = present.get(address)
-            && let Some(remedy) = remedy_for_networkd(system, interface)
-                .or_else(|| remedy_for_network_manager(system, interface))
-        {
-            let what = msg!(
-                "DRBD's address {} goes with the carrier of {}, and DRBD stops without it. {}",
-                address,
-                interface.name,
-                remedy
-            );
-            problems.push(what);
-        }
-    }
-    problems
-}
-
-fn remedy_for_networkd(system: &dyn System, interface: &AddressHolder) -> Option<Message> {
-    let state = system.read_text_or_empty(&format!("/run/systemd/netif/links/{}", interface.index));
-    let path = last_value(&state, "NETWORK_FILE")?;
-    let file = Path::new(path).file_name()?.to_str()?;
-    // That has the drop-ins too.
-    let relative = format!("systemd/network/{file}");
-    let settings = output_of(system, "systemd-analyze", &["cat-config", &relative])
-        .unwrap_or_else(|| system.read_text_or_empty(path));
-    // The second option follows the first unless it is set.
-    if last_value(&settings, "ConfigureWithoutCarrier").is_some_and(is_yes)
-        && last_value(&settings, "IgnoreCarrierLoss")
-            .is_none_or(|it| is_yes(it) || it == "infinite")
-    {
-        return None;
-    }
-    Some(if file.starts_with("10-netplan-") {
-        msg!(
-            "Add this to {} in netplan: {}",
-            interface.name,
-            "ignore-carrier: true"
-        )
-    } else {
-        let lines = match last_value(&settings, "IgnoreCarrierLoss") {
-            Some(_) => "ConfigureWithoutCarrier=yes, IgnoreCarrierLoss=yes",
-            None => "ConfigureWithoutCarrier=yes",
-        };
-        msg!("Add this to {} in {}: {}", "[Network]", path, lines)
-    })
-}
-
-fn remedy_for_network_manager(system: &dyn System, interface: &AddressHolder) -> Option<Message> {
-    let name = &interface.name;
-    let state =
-        system.read_text_or_empty(&format!("/run/NetworkManager/devices/{}", interface.index));
-    // It ignores the carrier of a bridge or a bond by default.
-    if last_value(&state, "managed") != Some("true") || bridges::has_ports(system, name) {
-        return None;
-    }
-    let settings = output_of(system, "NetworkManager", &["--print-config"])?;
-    if settings.split("\n[").any(|it| ignores_carrier(it, name)) {
-        return None;
-    }
-    let line = format!("ignore-carrier=interface-name:{name}");
-    Some(msg!(
-        "Add this to {} in {}: {}",
-        "[main]",
-        "NetworkManager.conf",
-        line
-    ))
-}
-
-/// `[main]` names the devices in the option, and `[device…]` beside it.
-fn ignores_carrier(section: &str, interface: &str) -> bool {
-    let devices = match last_value(section, "ignore-carrier") {
-        Some(value) if is_yes(value) => last_value(section, "match-device").unwrap_or("*"),
-        Some(devices) => devices,
-        None => return false,
-    };
-    devices.split([',', ';']).any(|device| {
-        let pattern = device.trim().trim_start_matches("interface-name:");
-        match pattern.strip_suffix('*') {
-            Some(start) => interface.starts_with(start),
-            None => pattern == interface || pattern == "type:ethernet",
-        }
-    })
-}
-
-fn last_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
-    let mut pairs = text.lines().rev().filter_map(|line| line.split_once('='));
-    let (_, value) = pairs.find(|(name, _)| name.trim() == key)?;
-    Some(value.trim())
-}
-
-fn is_yes(value: &str) -> bool {
-    ["1", "yes", "y", "true", "t", "on"].contains(&value.to_ascii_lowercase().as_str())
-}
-
-fn output_of(system: &dyn System, program: &str, words: &[&str]) -> Option<String> {
-    let call = Call::new(program, words.iter().copied()).with_time_limit(QUERY_TIMEOUT);
-    let output = system.run(&call).ok()?;
-    output.is_success().then_some(output.stdout)
+/// What a program says about the network.
+pub(super) fn query(system: &dyn System, program: &str, words: &[&str]) -> Option<String> {
+    let call = Call::new(program, words.iter().copied());
+    call.with_time_limit(QUERY_TIMEOUT).stdout_on(system)
 }

@@ -13,7 +13,7 @@ use crate::host::observe::details;
 use crate::host::observe::inspect::{DrbdState, HostState, InspectError, SnapshotPurpose};
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
-use crate::host::observe::{addresses, conflicts, hotplug_script, login_sessions};
+use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
 use crate::host::store::autostart_files;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
@@ -83,7 +83,7 @@ pub(super) fn inspect(
     config_problems.extend(host_state.rival_config_problems(system, |_| true));
     Ok(Health {
         config_problems,
-        carrier_problems: addresses::carrier_problems(system, &drbd.conf),
+        carrier_problems: carrier::carrier_problems(system, &drbd.conf),
         is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
         is_etc_xen_full: is_full(system, "/etc/xen"),
         // Pacemaker and LINSTOR count too, because they bring up the resources themselves.

@@ -1,10 +1,11 @@
 //! What this host shows: domains, DRBD, configs and other services. Nothing here changes it.
 
 mod absent_peers;
-pub(crate) mod addresses;
+mod addresses;
 pub(crate) mod block_layers;
 mod bridges;
 mod capacity;
+pub(crate) mod carrier;
 pub(crate) mod cib;
 pub(crate) mod cluster_daemons;
 pub(crate) mod cluster_drbd;

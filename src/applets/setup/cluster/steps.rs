@@ -15,7 +15,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::core::words::stored_note::StoredNote;
 use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
-use crate::host::observe::addresses::carrier_problems;
+use crate::host::observe::carrier::carrier_problems;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::inspect::drbd_state;
 use crate::host::observe::{cib, cluster_installation, cluster_status};

@@ -120,7 +120,9 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     if inquiry.cpuid {
         // `xen-cpuid -p` prints Xen's CPUID policies, from which `policy` picks one by its name.
         // The `Max` policies have the most that a guest of each type can get on this host.
-        let text = stdout_of(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
+        let text = Call::new("xen-cpuid", ["-p"])
+            .stdout_on(system)
+            .unwrap_or_default();
         details.cpuid = HostCpuid {
             pv: policy(&text, "PV Max"),
             hvm: policy(&text, "HVM Max"),
@@ -222,7 +224,7 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
 
 /// The first column of `xl cpupool-list`, without its heading.
 pub(super) fn cpu_pool_names(system: &dyn System) -> Option<Vec<String>> {
-    let text = stdout_of(system, &Call::new("xl", ["cpupool-list"]))?;
+    let text = Call::new("xl", ["cpupool-list"]).stdout_on(system)?;
     let names = text
         .lines()
         .skip(1)
@@ -258,10 +260,4 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
         found.extend(policy(&text, &format!("Domain {id}")).map(|cpuid| (domu, cpuid)));
     }
     found
-}
-
-/// The standard output of a call, if it has succeeded.
-fn stdout_of(system: &dyn System, call: &Call) -> Option<String> {
-    let output = system.run(call).ok().filter(|output| output.is_success())?;
-    Some(output.stdout)
 }
