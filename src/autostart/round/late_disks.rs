@@ -41,9 +41,8 @@ pub(super) fn attach(system: &dyn System, state: &DrbdState, boot_state: &mut Bo
         if has_missed_the_boot && awaits_bring_up(system, configured) {
             boot_state.late_disks.push(name.clone());
             boot_state.down_since_boot.push(name.clone());
-        } else {
-            may_be_up |= has_missed_the_boot;
         }
+        may_be_up |= has_missed_the_boot;
     }
     may_be_up
 }
@@ -78,14 +77,12 @@ fn was_to_come_up(system: &dyn System, configured: &ResourceConfig) -> bool {
         || (may_have_lacked_address && has_drbd_service(system))
 }
 
-/// Brings up a resource that has missed the boot, if its disks are there.
+/// Brings up a resource that has missed the boot. Without its disks it is up all the same, as after
+/// `drbd.service`, so that its peers and the advice see what it lacks.
 fn awaits_bring_up(system: &dyn System, configured: &ResourceConfig) -> bool {
     let name = &configured.resource;
     if !disks_of(configured).any(|it| is_unwritten(system, it)) {
         return false;
-    }
-    if disks_of(configured).any(|it| is_absent(system, it)) {
-        return true;
     }
     // That DRBD may overwrite the side without a quorum is so at every boot, and no reason to stay down.
     if let Err(refusal) = may_adjust(configured, None)
@@ -97,13 +94,16 @@ fn awaits_bring_up(system: &dyn System, configured: &ResourceConfig) -> bool {
         ));
         return false;
     }
-    let result = drbd::bring_up(system, configured, own_unit(system, name).as_deref());
+    let lacks_disk = disks_of(configured).any(|it| is_absent(system, it));
+    let unit = own_unit(system, name).filter(|_| !lacks_disk);
+    let result = drbd::bring_up(system, configured, unit.as_deref());
     system.log(&match &result {
+        _ if lacks_disk => format!("{name}: its backing device has not appeared"),
         Ok(()) => format!("{name}: brought up after the boot"),
         Err(why) => format!("{name}: cannot be brought up: {why}"),
     });
     // The carrier comes and goes while the peer boots.
-    result.is_err_and(|why| why.kind == DrbdFailureKind::AddressMissing)
+    lacks_disk || result.is_err_and(|why| why.kind == DrbdFailureKind::AddressMissing)
 }
 
 fn disks_of(configured: &ResourceConfig) -> impl Iterator<Item = &ConfiguredVolume> {
