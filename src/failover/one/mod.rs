@@ -59,8 +59,9 @@ enum CheckPass {
 enum AttemptEnd {
     Done(Exit),
     AlreadyRunning,
-    /// All checks have passed, and the operator must confirm that these hosts are off.
-    NeedsConfirmation(Vec<HostName>),
+    /// All checks have passed. With a yes to the question, the operator accepts the warnings, and
+    /// confirms that these hosts are off.
+    NeedsConfirmation(Message, Vec<HostName>),
 }
 
 /// What a successful start leaves to report and to clean up.
@@ -79,15 +80,15 @@ pub(super) fn run(context: Context<'_>, domu: &DomuName, job: &Job) -> CommandRe
     if matches!(end, AttemptEnd::AlreadyRunning) && job.start_cause() == StartCause::Failover {
         return whole_host::declare_dead_for_running_domu(context, job, domu);
     }
-    if let AttemptEnd::NeedsConfirmation(dead) = end {
-        context.confirm(&output::question_whether_off(&dead))?;
+    if let AttemptEnd::NeedsConfirmation(question, dead) = end {
+        context.confirm(&question)?;
         let pass = CheckPass::AfterConfirmation(dead);
         end = attempt_failover(context, domu, job, pass)?;
     }
     Ok(match end {
         AttemptEnd::Done(exit) => exit,
         // `NeedsConfirmation` does not get here, because only the first pass asks for it.
-        AttemptEnd::AlreadyRunning | AttemptEnd::NeedsConfirmation(_) => Exit::Done,
+        AttemptEnd::AlreadyRunning | AttemptEnd::NeedsConfirmation(..) => Exit::Done,
     })
 }
 
@@ -160,9 +161,15 @@ fn attempt_failover(
         return Ok(AttemptEnd::Done(Exit::Done));
     }
     let can_ask = pass == CheckPass::First && !job.is_confirmed && context.console.is_interactive();
-    if can_ask && checked.relies_on_dead_hosts() {
+    let has_doubts = !checked.plan.permit.doubts().is_empty() || !lost_notes.is_empty();
+    if can_ask && (checked.relies_on_dead_hosts() || has_doubts) {
         let dead = checked.plan.dead_hosts.clone();
-        return Ok(AttemptEnd::NeedsConfirmation(dead));
+        let question = if checked.relies_on_dead_hosts() {
+            output::question_whether_off(&dead)
+        } else {
+            msg!("Go ahead? [y/N]")
+        };
+        return Ok(AttemptEnd::NeedsConfirmation(question, dead));
     }
 
     // Start the domU. From here on, what is recorded has the operator's reason.
