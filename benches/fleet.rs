@@ -294,6 +294,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         lost_replicas: Default::default(),
         last_primaries: Default::default(),
         accepts_commands: false,
+        has_narrow_keys: false,
         notifier: None,
         cluster: None,
         remembered: Default::default(),

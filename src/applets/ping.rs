@@ -23,7 +23,7 @@ pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     print_ping_line(context, &us);
     if !ssh::has_key(system, &us) {
         let text = msg!("there is no migration key {}", ssh::key_path(&us));
-        let setup = OwnCommand::Setup(host.as_str()).as_fix();
+        let setup = ssh::missing_key_advice(system, host, &[]);
         return Err(Failure::new(Exit::Unreachable, text).with_advice(setup));
     }
     let answer = RemoteHost::new(system, &us, host).ping();

@@ -23,7 +23,7 @@ pub(super) fn snapshot_or_objection(
         return Ok(snapshot.clone());
     }
     Err(match peers.state(host) {
-        PeerState::NoKey => precheck::no_key_objection(host),
+        PeerState::NoKey => precheck::no_key_objection(host, peers.has_narrow_keys),
         PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
         // These states have no error with a reason, so the objection stays general.
         PeerState::NotAsked

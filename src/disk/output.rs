@@ -8,6 +8,7 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::survey::Survey;
+use crate::core::drbd::Replica;
 use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -160,7 +161,16 @@ fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, surve
         }
     }
     let is_needed = size_of_first_volume(job, survey) < Some(size);
-    if is_needed && survey.can_zero_added_space(job) {
+    let mut replicas = survey
+        .answering(&job.sites)
+        .filter_map(|it| it.replica(resource));
+    if replicas.any(Replica::is_resync_target) {
+        let what = msg!(
+            "A resync of {} is running. Until it has ended, the standby cannot take over.",
+            resource
+        );
+        context.out(msg!("  {}", what));
+    } else if is_needed && survey.can_zero_added_space(job) {
         context.out(msg!(
             "  The added space is zeroed first, so the standby can take over meanwhile."
         ));

@@ -14,6 +14,7 @@ use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, has_host, unique};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
@@ -74,20 +75,21 @@ fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
             return Err(Failure::of_note(Exit::Refused, obstacle));
         }
         fail_if_interrupted(context)?;
-        if told.as_ref() != Some(&obstacle.what) {
-            let left = (began + OBSTACLE_LIMIT).saturating_sub(context.system.clock());
-            context.warn(msg!(
-                "Waiting up to {} s: {}",
-                left.as_secs(),
-                obstacle.what
-            ));
-            told = Some(obstacle.what);
-        }
+        tell_of_wait(context, &obstacle, began + OBSTACLE_LIMIT, &mut told);
         context.sleep(pause_since(context, began));
         hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
         check_hosts_answer(job, &hosts.survey)?;
     }
     Ok(())
+}
+
+/// Says once what is waited for, and until when. `told` is what was said last.
+fn tell_of_wait(context: Context<'_>, obstacle: &Note, end: Duration, told: &mut Option<Message>) {
+    if told.as_ref() != Some(&obstacle.what) {
+        let left = end.saturating_sub(context.system.clock()).as_secs();
+        context.warn(msg!("Waiting up to {} s: {}", left, obstacle.what));
+        *told = Some(obstacle.what.clone());
+    }
 }
 
 pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
@@ -258,6 +260,7 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
     let began = system.clock();
     let (mut last_state, mut last_progress) = (None, began);
     let mut last_stuck_check = began;
+    let mut told = None;
     loop {
         fail_if_interrupted(context)?;
         check_hosts_answer(job, &hosts.survey)?;
@@ -308,6 +311,10 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
         };
         if system.clock() > last_progress + limit {
             return Err(Failure::of_note(Exit::Failed, obstacle));
+        }
+        // Most obstacles pass within seconds, and are not worth a line.
+        if system.clock() > last_progress + limit / 6 {
+            tell_of_wait(context, &obstacle, last_progress + limit, &mut told);
         }
         if system.clock() >= last_stuck_check + STUCK_CHECK_INTERVAL {
             end_stuck_resync(hosts, job);

@@ -53,9 +53,22 @@ pub(super) fn report_overlooked_domus(
         if !unfinished.contains(&domu) {
             let why = msg!("no host that answers has its config and disks");
             let text = msg!("{} may be down, and cannot be started: {}", domu, why);
-            report_not_tried(context, To::Err, [domu], text.into(), result);
+            let note = Note::new(text, failovers_on_unasked_hosts(job, fleet));
+            report_not_tried(context, To::Err, [domu], note, result);
         }
     }
+}
+
+/// A host that denies this one's key, or that was not asked, may be the standby of a domU.
+fn failovers_on_unasked_hosts(job: &Job, fleet: &Fleet) -> Vec<Advice> {
+    let mut hosts = fleet.here.remembered.other_hosts(&fleet.here.host);
+    hosts.retain(|host| {
+        !fleet.has_answered(host) && !has_host(job.failed_hosts(), host) && !fleet.may_be_dead(host)
+    });
+    let if_standby = |host| {
+        failover_all_for(job, fleet, host).when(msg!("{} has disks of {}", host, job.host()))
+    };
+    hosts.iter().map(if_standby).collect()
 }
 
 /// The failover could judge them by a disk that is up, or the operator has excepted them.

@@ -271,7 +271,7 @@ pub(super) fn problems<'a>(
         }
         report.add_read_errors(host, &inventory.read_errors);
         if let Some(note) = fleet.lost_replicas_note(inventory, domus) {
-            report.add(host, note);
+            report.add_blank_host(host, note);
         }
         let lost_entries = fleet.lost_entries_problem(inventory);
         let comes_first = |domu: &DomuName| fleet.domu(domu).holds_up_disk_jobs();

@@ -70,7 +70,8 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
         alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
     }
     alerts.extend(others);
-    alerts.extend_from_slice(&report.problems);
+    let problems = report.by_cause(|_| true);
+    alerts.extend(problems.into_iter().map(|it| it.diagnostic));
     alerts
 }
 

@@ -13,10 +13,9 @@ use crate::core::fleet::{
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::words::exit::Exit;
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::table_cell::Color;
 use crate::host::context::Context;
@@ -39,6 +38,8 @@ pub(super) struct ProblemReport {
     missing_hosts: Vec<HostName>,
     /// The domUs of which a problem has a command.
     domus_with_command: BTreeSet<DomuName>,
+    /// `None` until the problems of domUs have been added.
+    reader: Option<HostName>,
     /// The hosts that were asked. `None` without `--fleet`.
     pub fleet: Option<ReportedFleet>,
     /// Each guest once, with its verdict.
@@ -85,6 +86,13 @@ impl ProblemReport {
         self.add(domu, note);
     }
 
+    /// Like `add`, for a host that has lost its replicas.
+    pub(super) fn add_blank_host(&mut self, host: &HostName, note: Note) {
+        let cause = Cause::Blank(host.clone());
+        self.causes.insert(self.problems.len(), (cause, None));
+        self.add(host, note);
+    }
+
     /// Like `add`, for a host that others reach.
     pub(super) fn add_cut_off_host(&mut self, host: &HostName, note: Note) {
         self.cut_off_hosts.insert(self.problems.len(), host.clone());
@@ -111,7 +119,7 @@ impl ProblemReport {
         Some(ends)
     }
 
-    /// The problems that `is_wanted` accepts. For a fleet, those with one cause are joined.
+    /// The problems that `is_wanted` accepts. Those with one cause are joined.
     pub(super) fn by_cause(&self, is_wanted: impl Fn(&Diagnostic) -> bool) -> Vec<CausedProblem> {
         let mut wanted = Vec::new();
         for (index, entry) in self.problems.iter().enumerate() {
@@ -123,8 +131,8 @@ impl ProblemReport {
                 });
             }
         }
-        match &self.fleet {
-            Some(fleet) => join_by_cause(&wanted, &fleet.reader),
+        match &self.reader {
+            Some(reader) => join_by_cause(&wanted, reader),
             None => wanted,
         }
     }
@@ -172,6 +180,7 @@ impl ProblemReport {
 
     /// Adds problems of domUs. Call `add_domus` first, because each entry needs its domU's verdict.
     pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
+        self.reader = Some(reader.clone());
         for found in problems {
             let mut verdict = Verdict::Down;
             if let Some(domu) = self.domus.iter_mut().find(|it| it.name == found.domu) {
@@ -273,11 +282,7 @@ impl ProblemReport {
             return;
         }
         console.say(To::Err, "");
-        // If `rebalance` solves several problems, it is advised once, in place of their own advice.
-        // For a fleet they are joined already.
         let mut problems = self.by_cause(|_| true);
-        let is_away = |it: &CausedProblem| matches!(it.cause, Some((Cause::AwayFromHome, _)));
-        let wants_rebalance = problems.iter().filter(|it| is_away(it)).count() > 1;
         problems.sort_by_key(|it| Reverse((it.comes_first, self.urgency(&it.diagnostic))));
         for (n, problem) in problems.iter().enumerate() {
             let entry = &problem.diagnostic;
@@ -286,22 +291,13 @@ impl ProblemReport {
             let is_repeated = next.is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
-            let is_left_to_rebalance = wants_rebalance && is_away(problem);
-            let advice: &[Advice] = if is_repeated || is_left_to_rebalance {
-                &[]
-            } else {
-                &entry.note.advice
-            };
+            let advice: &[Advice] = if is_repeated { &[] } else { &entry.note.advice };
             // The advice lines up with the text after "SUBJECT: ".
             let indent = match entry.subject {
                 Subject::Domus(_) => ADVICE_INDENT,
                 _ => entry.subject.to_string().chars().count() + 2,
             };
             console.print_with_advice(To::Err, &entry.headline(), advice, indent);
-        }
-        if wants_rebalance {
-            let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
-            console.print_message(To::Err, &advice.to_message());
         }
         let count = match problems.len() {
             1 => msg!("1 problem"),

@@ -841,7 +841,7 @@ fn what_setup_says_can_be_done_and_works() {
         A,
         &["xen-migrate", "ping", "dom0-beta"],
         4,
-        &["xen-migrate setup dom0-beta"],
+        &["xen-migrate setup ALL --install"],
     );
     for (host, peer) in [(A, B), (B, A)] {
         let ran = lab.run(host, &["xen-migrate", "setup", peer]);

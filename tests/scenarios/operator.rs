@@ -46,6 +46,15 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
         ] => {
             set_meta_attribute(lab, host, id, name, value);
         }
+        ["xen-migrate", "setup", "ALL", ..] => {
+            let mut ran = lab.run(host, words);
+            // A person does what the refusal of root's login says, and tries again.
+            if ran.err.contains("Add root's public key") {
+                lab.with(|fleet| fleet.hosts.values_mut().for_each(|it| it.root_ssh = true));
+                ran = lab.run(host, words);
+            }
+            return ran.err + &ran.out;
+        }
         ["xen-migrate", "setup", peer] => {
             let ran = lab.run(host, words);
             // A person carries this line to the peer.

@@ -23,7 +23,7 @@ use crate::host::store::remembered_fleet;
 use crate::migration;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
-use crate::peer::root_program::{first_step, program_here, read_report, step_call};
+use crate::peer::root_program::{first_step, is_silence, program_here, read_report, step_call};
 use crate::system::To;
 
 /// The most hosts that are followed.
@@ -52,6 +52,8 @@ pub(super) struct FleetSetup<'a> {
     pub former_hosts: Vec<HostName>,
     /// The other members that no host names, that do not answer, and whose domUs nobody misses.
     pub lost_members: Vec<HostName>,
+    /// The hosts from which root's ssh has had no reply at all.
+    pub silent_hosts: Vec<HostName>,
     pub has_problems: bool,
 }
 
@@ -155,6 +157,7 @@ impl<'a> FleetSetup<'a> {
             hosts: Vec::new(),
             former_hosts: Vec::new(),
             lost_members: Vec::new(),
+            silent_hosts: Vec::new(),
             has_problems: false,
         }
     }
@@ -280,7 +283,7 @@ impl<'a> FleetSetup<'a> {
 
     /// Logs in to a host, and finds its `xen-migrate`.
     pub(super) fn describe(
-        &self,
+        &mut self,
         name: &HostName,
         program: Option<&String>,
     ) -> Result<(FoundHost<'a>, StepReport), Message> {
@@ -288,6 +291,9 @@ impl<'a> FleetSetup<'a> {
             system, console, ..
         } = self.context;
         let contact = first_step(system, console, name, program, &SetupStep::Describe)?;
+        if contact.output.as_ref().map_or(true, is_silence) {
+            self.silent_hosts.push(name.clone());
+        }
         let report: StepReport = read_report(contact.output)?;
         let host = report
             .host
@@ -477,6 +483,7 @@ impl<'a> FleetSetup<'a> {
             hosts: vec![self.hosts.remove(position)],
             former_hosts: Vec::new(),
             lost_members: Vec::new(),
+            silent_hosts: Vec::new(),
             ..*self
         };
         let report = alone.on_each_host(|_| step()).remove(0);

@@ -254,17 +254,19 @@ impl ClusterFacts {
     }
 
     /// What speaks against a maintenance, if only these members have answered.
-    pub(crate) fn obstacles_to_maintenance(&self) -> Vec<Note> {
+    pub(crate) fn obstacles_to_maintenance(&self, silent: &[HostName]) -> Vec<Note> {
         let mut obstacles = Vec::from_iter(self.other_resources_would_stop());
         for host in self.other_online_nodes() {
             let what = msg!("{} is still in the cluster, and could not be told.", host);
-            let advice = msg!(
-                "If it has just died, try again when it is fenced. Otherwise stop Pacemaker on its console."
-            );
-            obstacles.push(Note::new(
-                what,
-                [Advice::Do(advice), Advice::failover_all_if_dead(host)],
-            ));
+            // Of a host that has replied, the error and its remedy have been printed.
+            let mut advice = Vec::new();
+            if has_host(silent, host) {
+                advice.push(Advice::Do(msg!(
+                    "If it has just died, try again when it is fenced. Otherwise stop Pacemaker on its console."
+                )));
+                advice.push(Advice::failover_all_if_dead(host));
+            }
+            obstacles.push(Note::new(what, advice));
         }
         obstacles
     }

@@ -1,8 +1,7 @@
-//! Joins the problems that have one cause, so that `status --fleet` reports each cause once, with
-//! one fix.
+//! Joins the problems that have one cause, so that `status` reports each cause once, with one fix.
 
+use super::disk_diagnosis::ChoiceOfSide;
 use super::problem::{DomuProblem, PeerName};
-
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
@@ -17,6 +16,10 @@ pub(crate) enum Cause {
     DrbdDown(HostName),
     /// Both hosts are up, and DRBD does not get through.
     LostLink([HostName; 2]),
+    /// This host is up, and has lost its replicas.
+    Blank(HostName),
+    /// Two sides have written, and a person has to choose.
+    SplitBrain(ChoiceOfSide),
     /// The domUs were started away from their homes.
     AwayFromHome,
     /// Their records cannot be completed while this host is absent.
@@ -32,6 +35,7 @@ pub(super) enum SeenCause<'a> {
     FailedDiskOf(&'a PeerName),
     DrbdDown,
     LostLink(&'a PeerName),
+    Blank(&'a HostName, &'a ResourceName),
     StartedAway,
     WaitsFor(&'a HostName),
 }
@@ -52,6 +56,9 @@ impl DomuProblem {
         {
             return None;
         }
+        if let Some(choice) = &self.choice_of_side {
+            return Some((Cause::SplitBrain(choice.clone()), None));
+        }
         let host = self.host.clone();
         let traits = self.problem.traits();
         let cause = match traits.cause? {
@@ -62,6 +69,9 @@ impl DomuProblem {
                 let mut ends = [host, peer.host.clone()?];
                 ends.sort();
                 Cause::LostLink(ends)
+            }
+            SeenCause::Blank(blank, name) => {
+                return Some((Cause::Blank(blank.clone()), Some(name.clone())));
             }
             SeenCause::StartedAway => Cause::AwayFromHome,
             SeenCause::WaitsFor(absent) => Cause::WaitsFor(absent.clone()),
@@ -118,9 +128,13 @@ fn joined(group: &[&CausedProblem], reader: &HostName) -> CausedProblem {
     // Every host is to print the same.
     domus.sort();
     resources.sort();
-    let (subject, mut note) = match &first.cause {
-        Some((cause, _)) => cause.describe(domus, &resources),
-        None => (Subject::Domus(domus), first.diagnostic.note.clone()),
+    let mut diagnostics = group.iter().map(|problem| &problem.diagnostic);
+    let of_host = diagnostics.find(|it| matches!(it.subject, Subject::Host(_)));
+    let (subject, mut note) = match (of_host, &first.cause) {
+        // The problem of the host itself says the most.
+        (Some(problem), _) => (problem.subject.clone(), problem.note.clone()),
+        (None, Some((cause, _))) => cause.describe(domus, &resources),
+        (None, None) => (Subject::Domus(domus), first.diagnostic.note.clone()),
     };
     for advice in &mut note.advice {
         *advice = advice.as_seen_from(reader);
@@ -171,6 +185,16 @@ impl Cause {
                 );
                 let advice = Advice::Do(msg!("Both hosts are up: repair the link, start nothing."));
                 (one.into(), Note::new(what, [advice]))
+            }
+            Cause::Blank(host) => {
+                let what = msg!("blank, without its replicas of: {}", join(resources, ", "));
+                let advice = Advice::rebuild_disks(resources, host);
+                (host.into(), Note::new(what, [advice]))
+            }
+            Cause::SplitBrain(choice) => {
+                let what = msg!("DRBD is StandAlone, probably a split brain");
+                let advice = choice.advice(&join(&domus, " "));
+                (Subject::Domus(domus), Note::new(what, advice))
             }
             Cause::AwayFromHome => {
                 let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));

@@ -2,6 +2,7 @@
 
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
+use crate::core::drbd::Connection;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::words::advice::{Advice, Note};
@@ -94,6 +95,15 @@ impl Fleet {
             if self.table_problem(host, report).is_some() {
                 setup = setup.when(msg!("power-tab.txt is corrected on {}", host));
             }
+        }
+        // Corosync needs DRBD's network too.
+        let mut replicas = inventories.iter().flat_map(|it| &it.replicas);
+        if replicas.any(|it| {
+            it.peers
+                .iter()
+                .any(|peer| peer.connection == Connection::Connecting)
+        }) {
+            setup = setup.when(msg!("DRBD is connected again"));
         }
         setup
     }

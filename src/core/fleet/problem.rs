@@ -5,6 +5,7 @@
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
+use super::disk_diagnosis::ChoiceOfSide;
 use super::order::Precedent;
 use super::{Namesake, Trait};
 use crate::core::drbd::links::DrbdLink;
@@ -42,6 +43,7 @@ pub struct DomuProblem {
     pub(super) would_bridge_a_split: bool,
     /// Two hosts have written without each other.
     pub(super) has_writers_apart: bool,
+    pub(super) choice_of_side: Option<ChoiceOfSide>,
 }
 
 /// Something that is wrong with a domU on one host.

@@ -139,6 +139,9 @@ impl Problem {
                 match fix {
                     LinkFix::Failover => Down.with(others),
                     LinkFix::RepairLink => Other.with(others).cause(LostLink(peer)),
+                    LinkFix::Rebuild(name, host) if !is_not_at_home => {
+                        Other.with(others).cause(Blank(host, name))
+                    }
                     LinkFix::Rebuild(..) | LinkFix::Nothing => Other.with(others),
                 }
             }

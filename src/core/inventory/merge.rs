@@ -59,6 +59,7 @@ impl Inventory {
             capacity: _,
             remembered: _,
             accepts_commands: _,
+            has_narrow_keys: _,
             notifier: _,
             cluster: _,
         } = more;

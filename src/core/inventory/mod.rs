@@ -226,6 +226,9 @@ pub struct Inventory {
     /// The key of the host that has asked may pass commands to this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_commands: bool,
+    /// A peer's key here may only migrate. Other hosts are not told.
+    #[serde(skip)]
+    pub has_narrow_keys: bool,
     /// What `status --fleet --notify` has reported there. `None`: it has not run lately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notifier: Option<Notifier>,

@@ -51,6 +51,12 @@ pub(crate) fn fleet_members(file: &str) -> Vec<HostName> {
     hosts
 }
 
+/// Whether a peer may only migrate, as after `setup HOST`.
+pub(crate) fn has_narrow_key(file: &str) -> bool {
+    let mut keys = file.lines().filter_map(super::migration_key);
+    keys.any(|(owner, _)| rights_of(file, &owner) == Some(KeyRights::Migrations))
+}
+
 fn is_line_of(line: &str, peer: &HostName) -> bool {
     super::migration_key(line).is_some_and(|(owner, _)| owner.same_host(peer))
 }

@@ -184,6 +184,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         read_errors: vec![],
         maintenance: None,
         has_no_key: false,
+        has_narrow_keys: false,
         dead_hosts: vec![],
         ahead_of_absent_hosts: vec![],
         wire_abilities: None,

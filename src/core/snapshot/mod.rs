@@ -56,7 +56,9 @@ use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::notes::{DomuNotes, StopMark, Takeover};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::wire::WireAbilities;
+use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
@@ -187,6 +189,9 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
+    /// Only beside `has_no_key`: a peer's key here may only migrate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_narrow_keys: bool,
 
     // What this host knows about absent hosts. It is filled in only for those of the domU's
     // resources that have three or more hosts: with two, a connected peer has no absent host to ask
@@ -345,6 +350,11 @@ impl DomuSnapshot {
                 SendMethod::WithKey
             },
         }
+    }
+
+    /// How this host gets the migration key that it lacks.
+    pub(crate) fn key_advice(&self, peer: &HostName) -> Advice {
+        OwnCommand::for_missing_key(peer.as_str(), self.has_narrow_keys).as_fix()
     }
 
     pub fn mark(&self) -> Option<&StopMark> {

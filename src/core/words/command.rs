@@ -113,6 +113,16 @@ pub(crate) enum OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
+    /// How a host gets a migration key that `peer` accepts. A failover needs every host to reach
+    /// every other, so only a host that was given narrow keys is set up for one peer.
+    pub(crate) fn for_missing_key(peer: &'a str, has_narrow_keys: bool) -> OwnCommand<'a> {
+        if has_narrow_keys {
+            OwnCommand::Setup(peer)
+        } else {
+            OwnCommand::SetupAll
+        }
+    }
+
     /// The whole failover of a dead host. It asks for its reason.
     pub(crate) fn failover_fleet(host: &'a HostName) -> OwnCommand<'a> {
         OwnCommand::FailoverAll {

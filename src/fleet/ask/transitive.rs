@@ -6,13 +6,12 @@ use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts
 use crate::core::inventory::Inventory;
 use crate::core::stored::rename::HostRename;
 use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{HostName, add_host};
 use crate::host::observe::renames;
 use crate::host::peers::Peers;
 use crate::msg;
 use crate::peer::other_addresses::OtherAddressProbes;
-use crate::peer::ssh::{SshFailure, denied_key_advice};
+use crate::peer::ssh::{SshFailure, missing_key_advice};
 use crate::peer::{PeerError, PeerFault, printable};
 use crate::system::System;
 
@@ -49,7 +48,10 @@ pub(super) fn ask_through(
         let old_name = renames::own_old_name(system, this_host);
         let new = this_host;
         let rename = old_name.as_ref().map(|old| HostRename { old, new });
-        return hosts.iter().map(|host| no_key(host, rename)).collect();
+        return hosts
+            .iter()
+            .map(|host| no_key(system, host, rename))
+            .collect();
     }
     let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
     let mut answers: Vec<HostAnswer> = Vec::new();
@@ -88,7 +90,7 @@ fn advise_on_denied_keys(system: &dyn System, answers: &mut [HostAnswer]) {
         if let Err(no_answer) = answer
             && no_answer.kind == NoAnswerKind::KeyDenied
         {
-            no_answer.advice = Some(denied_key_advice(system, host, &silent));
+            no_answer.advice = Some(missing_key_advice(system, host, &silent));
         }
     }
 }
@@ -173,8 +175,8 @@ fn with_probe_result(
 }
 
 /// The error for a host that was not asked, because this one has no migration key.
-fn no_key(host: &HostName, rename: Option<HostRename<'_>>) -> HostAnswer {
-    let setup = OwnCommand::Setup(host.as_str()).as_fix_if(msg!("{} is up", host));
+fn no_key(system: &dyn System, host: &HostName, rename: Option<HostRename<'_>>) -> HostAnswer {
+    let setup = missing_key_advice(system, host, &[]).when(msg!("{} is up", host));
     HostAnswer {
         host: host.clone(),
         answer: Err(NoAnswer {

@@ -50,6 +50,8 @@ pub(crate) enum PeerState {
 pub(crate) struct Peers {
     us: HostName,
     has_key: bool,
+    /// Only without a key: a peer's key here may only migrate.
+    pub has_narrow_keys: bool,
     hosts: Vec<KnownPeer>,
     /// What the hosts have said that were asked for a probe together with their inventories.
     pub probe_results: Vec<ProbeResult>,
@@ -71,9 +73,11 @@ struct KnownPeer {
 
 impl Peers {
     pub(crate) fn new(system: &dyn System, us: &HostName) -> Peers {
+        let has_key = ssh::has_key(system, us);
         Peers {
             us: us.clone(),
-            has_key: ssh::has_key(system, us),
+            has_key,
+            has_narrow_keys: !has_key && ssh::has_narrow_keys(system),
             hosts: Vec::new(),
             probe_results: Vec::new(),
         }

@@ -2,7 +2,6 @@
 
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::snapshot::{DomuSnapshot, network};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
@@ -68,7 +67,7 @@ fn live_migration_warnings(
         if is_asked_by_target {
             return vec![];
         }
-        let setup = OwnCommand::Setup(to.as_str()).as_fix();
+        let setup = source.key_advice(to);
         return vec![msg!(
             "Warning: no migration key; {} was not checked.\n  {}",
             to,
@@ -80,7 +79,7 @@ fn live_migration_warnings(
         .map(|what| msg!("Warning: {}", what))
         .collect();
     if !is_asked_by_target && precheck::has_no_way_back(source, target) {
-        let setup = OwnCommand::Setup(source.host.as_str()).as_fix().on(to);
+        let setup = target.key_advice(&source.host).on(to);
         warnings.push(msg!(
             "Warning: {} has no migration key, so {} cannot come back.\n  {}",
             to,

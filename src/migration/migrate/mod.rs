@@ -205,7 +205,10 @@ fn choose_target(
                 planner.check_target(&here, there, &migration.with_options(options))
             }
             Some(Err(error)) => planner.ruled_out_target(&here, to, error.objection()),
-            None => planner.ruled_out_target(&here, to, precheck::no_key_objection(to)),
+            None => {
+                let objection = precheck::no_key_objection(to, here.has_narrow_keys);
+                planner.ruled_out_target(&here, to, objection)
+            }
         });
         // If the best host so far has no drawbacks, it is this one: an earlier one would have ended
         // the loop.

@@ -110,7 +110,7 @@ pub(super) fn fail_without_key(
     // host, which has asked for this `reverse`.
     let us = &here.host;
     let host_of_reader = context.asked_by.unwrap_or(us);
-    let setup = OwnCommand::Setup(peer.as_str()).as_fix().on(us);
+    let setup = here.key_advice(peer).on(us);
     Err(Failure::new(Exit::Unreachable, text).with_advice(setup.as_seen_from(host_of_reader)))
 }
 

@@ -1,7 +1,6 @@
 //! Recognises from the messages of `ssh` why a login has failed, and has the advice for it.
 
-use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, key_path, rights_of_peer};
-use crate::core::login::key_lines::KeyRights;
+use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, has_narrow_keys, key_path};
 use crate::core::protocol::without_source_location;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -173,7 +172,7 @@ impl SshFailure {
     ) -> Advice {
         let by_hand = login_by_hand(system, peer);
         match self {
-            SshFailure::NotAuthorised => denied_key_advice(system, peer, &[]),
+            SshFailure::NotAuthorised => missing_key_advice(system, peer, &[]),
             SshFailure::BadConfig => Advice::See(by_hand),
             SshFailure::UnknownHostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",
@@ -275,15 +274,15 @@ fn login_by_hand(system: &dyn System, peer: &HostName) -> String {
     }
 }
 
-/// The `setup` that gives this host's key the rights that the peer's has here.
-pub(crate) fn denied_key_advice(
+/// For a key that this host lacks, or that the peer denies. `setup` has to go without `silent`.
+pub(crate) fn missing_key_advice(
     system: &dyn System,
     peer: &HostName,
     silent: &[HostName],
 ) -> Advice {
-    match rights_of_peer(system, peer) {
-        Some(KeyRights::Fleet) => OwnCommand::SetupAllExcept(silent).as_fix(),
-        _ => OwnCommand::Setup(peer.as_str()).as_fix(),
+    match OwnCommand::for_missing_key(peer.as_str(), has_narrow_keys(system)) {
+        OwnCommand::SetupAll => OwnCommand::SetupAllExcept(silent).as_fix(),
+        narrow => narrow.as_fix(),
     }
 }
 

@@ -11,13 +11,13 @@ mod failure;
 
 pub(super) use failure::has_reached_nobody;
 pub(crate) use failure::{
-    SshFailure, changed_host_key_advice, denied_key_advice, may_be_overload, no_such_host_advice,
+    SshFailure, changed_host_key_advice, may_be_overload, missing_key_advice, no_such_host_advice,
     without_host_and_port,
 };
 
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
-use crate::core::login::key_lines::{KeyRights, rights_of};
+use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
 use crate::core::words::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -39,10 +39,18 @@ const MAX_SOCKET_PATH: usize = 90;
 const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_vfatal*";
 
 /// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
-/// same, so these are also the rights to advise for this host's key there.
+/// same.
 pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
+    rights_of(&authorized_keys(system)?, peer)
+}
+
+pub(crate) fn has_narrow_keys(system: &dyn System) -> bool {
+    authorized_keys(system).is_some_and(|file| has_narrow_key(&file))
+}
+
+fn authorized_keys(system: &dyn System) -> Option<String> {
     let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
-    rights_of(&system.read_text(&path).ok()?, peer)
+    system.read_text(&path).ok()
 }
 
 fn has_config(system: &dyn System) -> bool {

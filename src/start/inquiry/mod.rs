@@ -181,6 +181,7 @@ impl StartInquiry {
         self.last_snapshots.clone_from(&snapshots);
         PeerAnswers {
             were_asked: true,
+            has_narrow_keys: self.peers.has_narrow_keys,
             snapshots,
             // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),

@@ -95,7 +95,7 @@ fn nobody_is_let_in_who_is_not_meant() {
 
     let ran = ping().code(4).reports(&[
         "there is no migration key /root/.ssh/xen-migrate-dom0-alpha",
-        "xen-migrate setup dom0-beta",
+        "xen-migrate setup ALL --install",
     ]);
     assert_eq!(ran.out, "PING from dom0-alpha.example.net ...\n");
 
@@ -103,7 +103,7 @@ fn nobody_is_let_in_who_is_not_meant() {
     beta.make_key();
     let refused = [
         "Permission denied (publickey)",
-        "Fix: xen-migrate setup dom0-beta",
+        "Fix: xen-migrate setup ALL --install",
     ];
     let ran = ping().code(4).reports(&refused);
     assert_eq!(ran.out, "PING from dom0-alpha.example.net ...\n");

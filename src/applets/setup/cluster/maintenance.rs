@@ -51,7 +51,7 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
     let step = match (args.time, args.reason.clone()) {
         (Some(time), Some(reason)) => {
             let facts = facts_of_members(&mut setup);
-            let obstacles = facts.obstacles_to_maintenance();
+            let obstacles = facts.obstacles_to_maintenance(&setup.silent_hosts);
             if !obstacles.is_empty() {
                 return Err(refusal(obstacles));
             }

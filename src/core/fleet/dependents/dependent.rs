@@ -51,7 +51,9 @@ pub(super) enum WhyUnavailable {
     NotUpToDate,
     /// An answer is missing: its own, or that of the host which would rely on it.
     NotConfirmed,
-    NoKey,
+    NoKey {
+        has_narrow_keys: bool,
+    },
     /// The host was emptied, or shuts down.
     MayGoDown(HostName),
 }
@@ -96,9 +98,9 @@ impl Dependent {
                 let command = OwnCommand::ReverseEvacuated.to_string();
                 advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
             }
-            if *why == WhyUnavailable::NoKey {
-                let setup = OwnCommand::Setup(third.as_str()).to_string();
-                advice.push(Advice::If(msg!("{} is a Dom0", third), setup));
+            if let WhyUnavailable::NoKey { has_narrow_keys } = why {
+                let setup = OwnCommand::for_missing_key(third, *has_narrow_keys);
+                advice.push(setup.as_fix_if(msg!("{} is a Dom0", third)));
             }
         }
         if advice.is_empty() {
@@ -114,7 +116,7 @@ impl WhyUnavailable {
             WhyUnavailable::NotConnected => msg!("{} is not connected", host),
             WhyUnavailable::NotUpToDate => msg!("the disk on {} is not UpToDate", host),
             WhyUnavailable::NotConfirmed => msg!("cannot check whether {} can stand in", host),
-            WhyUnavailable::NoKey => msg!(
+            WhyUnavailable::NoKey { .. } => msg!(
                 "without a migration key, {} cannot be asked whether it stays up",
                 host
             ),

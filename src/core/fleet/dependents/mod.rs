@@ -173,8 +173,10 @@ impl DependencyFacts<'_> {
         let mut unavailable_thirds = thirds.unavailable;
         // The hosts without a key are named only if their answers could end the dependency.
         if certainty != Certainty::Certain {
+            let has_narrow_keys = self.fleet.is_some_and(|it| it.here.has_narrow_keys);
             for link in &thirds.without_key {
-                unavailable_thirds.push((link.display_name(), WhyUnavailable::NoKey));
+                let why = WhyUnavailable::NoKey { has_narrow_keys };
+                unavailable_thirds.push((link.display_name(), why));
             }
         }
         Some(Dependent {

@@ -206,11 +206,13 @@ impl<'a> Domu<'a> {
         let would_bridge_a_split = traits
             .resource_to_attach
             .is_some_and(|name| self.has_failed_disk_between_sides(name));
+        let has_writers_apart = problem == Problem::StandAlone && self.has_writers_apart();
         DomuProblem {
             how_to_recover: self.how_to_recover(on, &problem),
             connect_refusal,
             would_bridge_a_split,
-            has_writers_apart: problem == Problem::StandAlone && self.has_writers_apart(),
+            has_writers_apart,
+            choice_of_side: has_writers_apart.then(|| self.choice_of_side()).flatten(),
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,

@@ -205,7 +205,15 @@ impl<'a> Domu<'a> {
     fn start_refusal_on(&self, host: &HostName) -> Option<Note> {
         let if_unlisted = || Some(self.start_needs_on(host)?.start_refusal.as_ref()?.to_note());
         let own = self.on(host)?.start_refusal().or_else(if_unlisted);
-        own.or_else(|| self.objection_by_notes_of_others(host))
+        let mut refusal = own.or_else(|| self.objection_by_notes_of_others(host))?;
+        // The host that refuses does not know whether the one that it advises is in maintenance.
+        for there in self.hosts.iter().filter(|it| it.is_in_maintenance) {
+            let start = Advice::start_if_wanted(&self.name).on(there.host);
+            for advice in refusal.advice.iter_mut().filter(|it| **it == start) {
+                *advice = start.clone().after_maintenance();
+            }
+        }
+        Some(refusal)
     }
 
     /// What the gate of a host will object once it has asked the others.

@@ -12,6 +12,8 @@ mod lost_link;
 mod role;
 mod split_sides;
 
+pub(super) use split_sides::ChoiceOfSide;
+
 use super::disk_in_use::{
     failed_disk_with_absent_peer_problem, replication_problems, unpromoted_target_problem,
 };

@@ -11,6 +11,22 @@ use crate::core::words::names::HostName;
 use crate::core::words::size::describe_kib;
 use crate::msg;
 
+/// What a person may decide about a split brain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ChoiceOfSide {
+    keepers: Vec<HostName>,
+    other_side: Option<Advice>,
+}
+
+impl ChoiceOfSide {
+    /// `domus` are names with spaces between them.
+    pub(in crate::core::fleet) fn advice(&self, domus: &str) -> Vec<Advice> {
+        let keepers = self.keepers.iter();
+        let keep = keepers.map(|host| Advice::keep_data_of(host, domus));
+        keep.chain(self.other_side.clone()).collect()
+    }
+}
+
 impl<'a> Domu<'a> {
     /// Whether a disk that only this domU uses is StandAlone on some host.
     pub(crate) fn has_standalone_disk(&self) -> bool {
@@ -34,13 +50,16 @@ impl<'a> Domu<'a> {
             let explain = OwnCommand::Recover(&self.name).as_see();
             return self.has_incomparable_pair().then_some(vec![explain]);
         }
-        // The move has the command, and asks before it gives up a side.
-        if self.has_unfinished_move() {
-            return Some(Vec::new());
-        }
-        let keepers = self.possible_keepers().into_iter();
-        let keep = keepers.map(|host| Advice::keep_data_of(host, self.name.as_str()));
-        Some(keep.chain(self.advice_for_other_side()).collect())
+        let choice = self.choice_of_side();
+        Some(choice.map_or(Vec::new(), |it| it.advice(self.name.as_str())))
+    }
+
+    pub(in crate::core::fleet) fn choice_of_side(&self) -> Option<ChoiceOfSide> {
+        // A move has the command, and asks before it gives up a side.
+        (self.needs_choice_of_side() && !self.has_unfinished_move()).then(|| ChoiceOfSide {
+            keepers: self.possible_keepers().into_iter().cloned().collect(),
+            other_side: self.advice_for_other_side(),
+        })
     }
 
     /// Whether two hosts have both written without the other, and nothing else is in the way of

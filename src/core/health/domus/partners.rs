@@ -9,9 +9,8 @@ use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
@@ -154,7 +153,7 @@ fn warn_about_partner(
             partner,
             domu
         );
-        let setup = OwnCommand::Setup(here.host.as_str()).as_fix().on(partner);
+        let setup = there.key_advice(&here.host).on(partner);
         findings.push(Finding::warning(
             &about,
             "way-back",
@@ -190,6 +189,16 @@ impl<'a> PartnerCheck<'a> {
         let is_reported_as_unreachable = there.is_none() && facts.key.state != KeyState::Missing;
         if is_reported_as_unreachable {
             objections.retain(is_about_domu_itself);
+        }
+        // A blank host lacks the config too, and the rebuild brings it.
+        let lost = there.map(|it| &it.lost_replicas);
+        if let Some(lost) = lost.filter(|it| !it.may_have_volumes())
+            && here.resources().any(|it| lost.contains(it))
+        {
+            let rebuild = Advice::rebuild_disks(&Vec::from_iter(&lost.names), host);
+            let what = msg!("{} is blank, and has no replica yet", host);
+            objections.retain(is_about_domu_itself);
+            objections.push(Objection::new(Check::Drbd, what, rebuild));
         }
         // `Check::Domu` objects to a domU that does not run. That is no fault, and is reported as
         // "ready, but stopped". But it also reports what could not be read here, which is one.

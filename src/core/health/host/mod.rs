@@ -33,7 +33,9 @@ pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
             let asked = facts.peer_answers.iter().map(|asked| &asked.host);
             let mut peers = asked.chain(&facts.here.peers);
             let advice = match peers.next() {
-                Some(peer) => Advice::Fix(OwnCommand::Setup(peer.as_str()).to_string()),
+                Some(peer) => {
+                    OwnCommand::for_missing_key(peer.as_str(), facts.here.has_narrow_keys).as_fix()
+                }
                 None => {
                     OwnCommand::SetupAll.as_fix_if(msg!("a disk or the table names another host"))
                 }

@@ -45,7 +45,7 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
         findings.push(Finding::fault(host, "versions", note));
         return;
     };
-    check_way_back(facts, host, health, findings);
+    check_way_back(facts, host, inventory, health, findings);
     check_clock(facts, inventory, findings);
     if let Some(health_here) = facts.here.health.as_deref() {
         check_same_software(facts.here, health_here, inventory, health, findings);
@@ -66,7 +66,7 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
 /// it says nothing about the peer, and [`super::check_key`] reports the fault.
 fn finding_for_no_answer(facts: &HostFacts<'_>, host: &HostName, no_answer: &NoAnswer) -> Finding {
     if matches!(facts.key.state, KeyState::Missing) {
-        let setup = OwnCommand::Setup(host.as_str()).as_fix();
+        let setup = OwnCommand::for_missing_key(host.as_str(), facts.here.has_narrow_keys).as_fix();
         let note = Note::new(msg!("not checked without the key"), [setup]);
         return Finding::warning(host, "peer", note);
     }
@@ -98,6 +98,7 @@ fn look_up(host: &HostName) -> Advice {
 fn check_way_back(
     facts: &HostFacts<'_>,
     host: &HostName,
+    there: &Inventory,
     health: &Health,
     findings: &mut Vec<Finding>,
 ) {
@@ -116,7 +117,9 @@ fn check_way_back(
             us
         ))
     } else {
-        facts.fix_on(host, OwnCommand::Setup(us.as_str()).to_string())
+        // The key of this host is a narrow one there, unless it may pass commands.
+        let setup = OwnCommand::for_missing_key(us.as_str(), !there.accepts_commands);
+        facts.fix_on(host, setup.to_string())
     };
     findings.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
 }

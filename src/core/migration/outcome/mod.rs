@@ -166,7 +166,7 @@ pub(crate) fn settle(
     let is_stuck =
         settlement.needs_later_recover || matches!(settlement.outcome, Outcome::Undecided(_));
     if is_stuck && matches!(there, PeerView::NoMigrationKey) {
-        let setup = OwnCommand::Setup(migration.to.as_str()).as_fix();
+        let setup = here.key_advice(&migration.to);
         settlement.advice.insert(0, setup.on(&here.host));
     }
     settlement

@@ -74,7 +74,7 @@ pub(crate) fn all_objections(
             checks.objections
         }
         (Transfer::Cold, Some(there)) => cold::objections(here, there, migration),
-        (Transfer::Cold, None) => vec![no_key_objection(&migration.to)],
+        (Transfer::Cold, None) => vec![no_key_objection(&migration.to, here.has_narrow_keys)],
     };
     // A busy domU, a namesake, a domU that exists twice, or an interrupted migration can be the cause
     // of all other objections. So only that cause is reported.

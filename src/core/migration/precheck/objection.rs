@@ -77,8 +77,8 @@ pub(crate) fn target_is_this_host(to: &HostName) -> Objection {
 }
 
 /// The objection that this host has no migration key with which to ask `host`.
-pub(crate) fn no_key_objection(host: &HostName) -> Objection {
-    let setup = OwnCommand::Setup(host.as_str()).as_fix();
+pub(crate) fn no_key_objection(host: &HostName, has_narrow_keys: bool) -> Objection {
+    let setup = OwnCommand::for_missing_key(host.as_str(), has_narrow_keys).as_fix();
     Objection::unreachable(msg!("there is no migration key for {}", host), setup)
 }
 

@@ -114,7 +114,7 @@ impl Checks<'_> {
                 here.host,
                 to
             );
-            let setup = OwnCommand::Setup(to.as_str()).as_fix().on(&here.host);
+            let setup = here.key_advice(to).on(&here.host);
             self.add_objection(Check::Host, what, setup);
         }
         let evacuated = OwnCommand::ReverseEvacuated.to_string();

@@ -77,6 +77,8 @@ pub struct PeerAnswers {
     /// Whether the other hosts were asked. The first preview does without them, and so do
     /// `xl create` and most failovers. Then the other fields are empty.
     pub were_asked: bool,
+    /// This host has no migration key, and a peer's key here may only migrate.
+    pub has_narrow_keys: bool,
     /// What each host that has answered shows of the domU.
     pub snapshots: Vec<DomuSnapshot>,
     /// The answers to the first request. On a shared resource the hosts are asked twice, and

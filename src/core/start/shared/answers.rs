@@ -143,7 +143,8 @@ fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
             "it is on a shared resource, and there is no migration key to ask {}",
             host
         );
-        return Note::new(what, [OwnCommand::Setup(host.as_str()).as_fix()]);
+        let setup = OwnCommand::for_missing_key(&host, facts.answers.has_narrow_keys);
+        return Note::new(what, [setup.as_fix()]);
     }
     let what = msg!(
         "it is on a shared resource, and {} does not say whether it runs there",

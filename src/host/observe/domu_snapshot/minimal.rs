@@ -45,6 +45,7 @@ impl HostState {
         let ignored = options.iter().flat_map(|options| &options.ignored_checks);
         let domains = self.domains.iter();
         let nameless_domains = domains.filter(|domain| domain.name == NO_DOMAIN_NAME);
+        let has_no_key = !ssh::has_key(system, &self.host);
         DomuSnapshot {
             // This program and this host.
             protocol: PROTOCOL,
@@ -88,7 +89,8 @@ impl HostState {
             // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
             notes: Some(domu_notes::known(system, domu)),
-            has_no_key: !ssh::has_key(system, &self.host),
+            has_no_key,
+            has_narrow_keys: has_no_key && ssh::has_narrow_keys(system),
             wire_abilities: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),

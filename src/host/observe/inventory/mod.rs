@@ -22,6 +22,7 @@ use crate::host::store::disk_jobs;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
+use crate::peer::ssh;
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
@@ -203,6 +204,7 @@ pub(crate) fn take_inventory(
         remembered,
         // Added by the commands that need them.
         accepts_commands: false,
+        has_narrow_keys: ssh::has_narrow_keys(system),
         notifier: None,
         cluster: None,
         failover_refusals: BTreeMap::new(),

@@ -148,6 +148,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("the replica is to go back", unwanted),
     // What is not so yet when it is printed.
     ("that is resolved", later),
+    ("DRBD is connected again", later),
     ("that is corrected", later),
     ("power-tab.txt is corrected on HOST", later),
     (

@@ -31,7 +31,6 @@ use crate::core::snapshot::ResourceSnapshot;
 use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::msg;
 
@@ -174,7 +173,7 @@ impl Checks<'_> {
             |disk: &&DiskSnapshot| disk.promoter == Promoter::Nobody && disk.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(needs_migrate2) {
             let what = msg!("disk {} is phy:, which needs the migration key", phy.vdev);
-            let setup = OwnCommand::Setup(self.migration.to.as_str()).as_fix();
+            let setup = self.here.key_advice(&self.migration.to);
             self.add_objection(Check::Drbd, what, setup.on(&self.here.host));
         }
     }

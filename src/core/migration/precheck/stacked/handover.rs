@@ -9,7 +9,6 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::start_needs_all_sharing_hosts;
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::xen::{Toolstack, is_older_xen};
 use crate::msg;
@@ -71,7 +70,7 @@ fn missing_key_problem(end: &DomuSnapshot, other: &DomuSnapshot) -> Option<(Mess
         return None;
     }
     let what = msg!("{} has no migration key", end.host);
-    let setup = OwnCommand::Setup(other.host.as_str()).as_fix();
+    let setup = end.key_advice(&other.host);
     Some((what, setup.on(&end.host)))
 }
 

@@ -8,7 +8,6 @@ use crate::core::migration::precheck::{Checks, Objection, try_later};
 use crate::core::storage::{DiskAtPath, DiskSnapshot, DiskStack, MappingFault};
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {
@@ -100,7 +99,7 @@ impl Checks<'_> {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
-            None => OwnCommand::Setup(to.as_str()).as_fix(),
+            None => self.here.key_advice(to),
             Some(_) if self.can_target_show_disks() => try_later(),
             Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
         };
