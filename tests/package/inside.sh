@@ -99,6 +99,7 @@ story_installed_nothing_runs() {
 	xen-migrate --version
 	[ -f /usr/share/doc/xen-drbd/examples/migrate-tab.txt ] || fail "there is an example of the table"
 	[ -f /usr/share/doc/xen-drbd/examples/backup-domu ] || fail "there is a backup script"
+	[ -f /usr/share/doc/xen-drbd/examples/burn-in ] || fail "there is a burn-in"
 	(
 		cd /usr/share/doc/xen-drbd
 		grep -o '](\([^):#]*\))' README.md | tr -d ']()' | while read -r page; do [ -f "$page" ] || fail "README.md leads to $page"; done

@@ -6,6 +6,7 @@ mod bad_input;
 mod batch;
 mod block_drbd;
 mod boot_folder;
+mod burn_in;
 mod completion;
 mod drbd_conf_edits;
 mod fence_agent;
