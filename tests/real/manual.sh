@@ -5,9 +5,9 @@ DHCP_ADDRESS=192.0.2.50
 
 # The names of these Dom0s, sizes that emulation can copy, the local mirror, and answers where there is no terminal.
 for_this_pair() {
-	sed -E 's/dom0-alpha/dom0-a/g; s/dom0-beta/dom0-b/g
+	sed -E -e "s/198\.51\.100/${drbd_network:-192.0.2}/g" -e 's/dom0-alpha/dom0-a/g; s/dom0-beta/dom0-b/g
 		s/--size 10G/--size 1200M/; s/--size 50G/--size 16M/; s/^backup-domu/SNAPSHOT_SIZE=200M &/
-		s,debootstrap (.*),debootstrap --no-check-gpg \1 file:///srv/debian,; s,apt install jq,dpkg -i /srv/debian/tools/{*jq*\,libonig*},
+		s,debootstrap (--.*),debootstrap --no-check-gpg \1 file:///srv/debian,; s,apt install jq,dpkg -i /srv/debian/tools/{*jq*\,libonig*},
 		s/^chroot .mnt passwd/yes lab-only | &/; /xen-migrate disk /{/--yes/!s/$/ --yes/}'
 }
 

@@ -15,21 +15,21 @@ for host in a b; do
 done
 
 say "--- Debian is installed"
-types_block a guests.md debootstrap
+types_block a first-migration.md 'debootstrap --include'
 on a 'install -D -m 600 /root/.ssh/id_ed25519.pub /mnt/root/.ssh/authorized_keys'
 gives 0
-types_block a guests.md menu.lst
+types_block a first-migration.md menu.lst
 {
 	block_of first-migration.md pygrub
 	echo 'extra = "quiet mitigations=off norandmaps"'
 } | dom0 a "cat >$config"
 
 say "--- it comes onto DRBD, and writes a file"
+types_block a first-migration.md 'setup ALL'
 types_block a first-migration.md 'disk add'
 types_block a first-migration.md 'init --write'
 in_the_guest 'echo from the beginning >/root/first && sync'
 gives 0
-types_block a first-migration.md 'setup ALL'
 types_block a first-migration.md 'check --sync'
 
 say "--- a second disk"

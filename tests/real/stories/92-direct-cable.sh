@@ -83,6 +83,8 @@ carrier b up
 "$here/up" a 9>&- || fail "dom0-a does not boot"
 listen_to a
 is_replicated b
+# An emulated Dom0 is too busy to answer in time until its cluster is up.
+cluster_is_ready a
 on b 'xen-migrate rebalance'
 gives 0
 writes_on a
