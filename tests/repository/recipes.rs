@@ -111,7 +111,7 @@ impl Host {
 
 #[test]
 fn only_a_new_volume_gets_a_file_system() {
-    let (host, install) = (Host::new(), recipe("guests.md", "debootstrap"));
+    let (host, install) = (Host::new(), recipe("first-migration.md", "debootstrap"));
     assert!(!host.succeeds(&install, "lvcreate"));
     assert!(!host.read("calls").contains("mkfs"));
     assert!(!host.succeeds(&install, "mount"));

@@ -133,7 +133,7 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
             host.root_ssh = true;
         }
     });
-    if new.drbd_network {
+    if new.drbd_network || matches!(new.preset, Preset::Fresh) {
         lab.with(|f| {
             f.hosts
                 .values_mut()
@@ -191,7 +191,7 @@ fn before_setup(lab: Lab) -> Lab {
     lab
 }
 
-/// The plain volume on which docs/guests.md installs Debian.
+/// The plain volume on which docs/first-migration.md installs Debian.
 fn installed_system() -> sim::model::lvm::LogicalVolume {
     sim::model::lvm::LogicalVolume {
         group: "vg0".to_string(),
