@@ -134,15 +134,15 @@ impl Problem {
                 .with(&[Outage, Recover, Hang, SameEverywhere])
                 .always(Critical),
             Self::NotConnected { peer, effect, fix } => {
+                // An outage has no common cause, because the joined text would not tell of it.
                 let is_not_at_home = *effect == LinkEffect::NotAtHome;
                 let others: &[Trait] = if is_not_at_home { &[Outage] } else { &[] };
                 match fix {
                     LinkFix::Failover => Down.with(others),
+                    _ if is_not_at_home => Other.with(others),
                     LinkFix::RepairLink => Other.with(others).cause(LostLink(peer)),
-                    LinkFix::Rebuild(name, host) if !is_not_at_home => {
-                        Other.with(others).cause(Blank(host, name))
-                    }
-                    LinkFix::Rebuild(..) | LinkFix::Nothing => Other.with(others),
+                    LinkFix::Rebuild(name, host) => Other.with(others).cause(Blank(host, name)),
+                    LinkFix::Nothing => Other.with(others),
                 }
             }
 

@@ -161,7 +161,9 @@ fn attempt_failover(
         return Ok(AttemptEnd::Done(Exit::Done));
     }
     let can_ask = pass == CheckPass::First && !job.is_confirmed && context.console.is_interactive();
-    let has_doubts = !checked.plan.permit.doubts().is_empty() || !lost_notes.is_empty();
+    let has_doubts = !checked.plan.warnings.is_empty()
+        || !checked.plan.permit.doubts().is_empty()
+        || !lost_notes.is_empty();
     if can_ask && (checked.relies_on_dead_hosts() || has_doubts) {
         let dead = checked.plan.dead_hosts.clone();
         let question = if checked.relies_on_dead_hosts() {

@@ -1,6 +1,7 @@
 //! Recognises from the messages of `ssh` why a login has failed, and has the advice for it.
 
-use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, has_narrow_keys, key_path};
+use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, has_narrow_keys, key_path, rights_of_peer};
+use crate::core::login::key_lines::KeyRights;
 use crate::core::protocol::without_source_location;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -280,7 +281,8 @@ pub(crate) fn missing_key_advice(
     peer: &HostName,
     silent: &[HostName],
 ) -> Advice {
-    match OwnCommand::for_missing_key(peer.as_str(), has_narrow_keys(system)) {
+    let is_member = rights_of_peer(system, peer) == Some(KeyRights::Fleet);
+    match OwnCommand::for_missing_key(peer.as_str(), !is_member && has_narrow_keys(system)) {
         OwnCommand::SetupAll => OwnCommand::SetupAllExcept(silent).as_fix(),
         narrow => narrow.as_fix(),
     }

@@ -15,6 +15,8 @@ use crate::msg;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChoiceOfSide {
     keepers: Vec<HostName>,
+    /// DomUs that have gone on on different sides must not get one command.
+    busiest_keeper: Option<HostName>,
     other_side: Option<Advice>,
 }
 
@@ -56,8 +58,14 @@ impl<'a> Domu<'a> {
 
     pub(in crate::core::fleet) fn choice_of_side(&self) -> Option<ChoiceOfSide> {
         // A move has the command, and asks before it gives up a side.
-        (self.needs_choice_of_side() && !self.has_unfinished_move()).then(|| ChoiceOfSide {
-            keepers: self.possible_keepers().into_iter().cloned().collect(),
+        if !self.needs_choice_of_side() || self.has_unfinished_move() {
+            return None;
+        }
+        let keepers = Vec::from_iter(self.possible_keepers().into_iter().cloned());
+        let written = |host: &&HostName| self.on(host).and_then(DomuOnHost::kib_written_alone);
+        Some(ChoiceOfSide {
+            busiest_keeper: keepers.iter().max_by_key(written).cloned(),
+            keepers,
             other_side: self.advice_for_other_side(),
         })
     }
