@@ -153,6 +153,7 @@ impl Ci {
             ".ci/lint-scripts",
             ".ci/oldest-rust",
             "tests/pacemaker/run",
+            "tests/package/first-day",
             "tests/package/run",
             "tests/real/drbd9",
             "tests/real/images",

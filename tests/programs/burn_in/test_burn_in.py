@@ -160,6 +160,16 @@ class Run(unittest.TestCase):
         self.assertIn("The guest ran twice", self.said)
         self.assertIn("| DRBD's cable is pulled | FAILED |", self.report())
 
+    def test_a_guest_that_restarts_in_a_migration_fails(self):
+        def forget_memory(words):
+            if words[1:2] == ["migrate"]:
+                self.hosts.life = None
+
+        self.new_hosts()
+        self.hosts.follow = forget_memory
+        self.assertEqual(self.burn_in(), 1, self.said)
+        self.assertIn("| It migrates there and back | FAILED |", self.report())
+
     def test_an_act_that_was_not_done_stops_the_run_and_proves_nothing(self):
         def nothing(_act, _host):
             pass
