@@ -37,7 +37,7 @@ for host in a b; do
 	dom0 "$(other $host)" 'cat >>/root/.ssh/authorized_keys' <<<"${out##*$'\n'}"
 done
 # In place of the reboot. The burn-in has several.
-everywhere 'ifup -a && modprobe -r drbd && modprobe drbd && systemctl start xen-drbd-auto xen-drbd-sync.timer && sync'
+everywhere 'ifup -a && modprobe -r drbd && modprobe drbd && systemctl start drbd xen-drbd-auto xen-drbd-sync.timer && sync'
 
 say "--- a guest migrates"
 # Story 76 installs the page's Debian, which takes an hour here.
