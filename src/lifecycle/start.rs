@@ -203,7 +203,7 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     if !here.has_config_for_boot && !is_taken_over && !starts_at_home {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
-    let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
+    let reverse = Advice::bring_home(name, domu.on(home).is_some_and(|it| it.is_in_maintenance));
     context.print_with_advice(To::Warning, &text, &[reverse.on(home)]);
 }
 

@@ -11,7 +11,7 @@ use super::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;
 use std::net::SocketAddr;
@@ -87,7 +87,11 @@ pub(super) fn next_step(
         let host = survey.host(&site.host)?;
         // Without a connection, DRBD would declare the disks equal on one host only.
         if !host.running_replica(&job.resource)?.is_connected() {
-            return Err(host.state_as_obstacle(&job.resource));
+            let mut obstacle = host.state_as_obstacle(&job.resource);
+            let ends = join(job.sites.iter().map(|it| it.address), ", ");
+            let check = msg!("Check the link and the firewall between: {}", ends);
+            obstacle.advice.push(Advice::Do(check));
+            return Err(obstacle);
         }
         if !host.never_written.contains(&job.resource) {
             return await_resync(job, &job.sites, survey);

@@ -32,6 +32,7 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// How the domU gets started on that host.
     pub(super) how_to_start: Advice,
+    pub(super) is_in_maintenance: bool,
     /// What has to be solved before this problem gets a command.
     pub(super) deferred_to: Option<Precedent>,
     /// What stands for `recover`, which may have to wait for another host.

@@ -73,7 +73,7 @@ impl DomuProblem {
             } => choose_older_disk(domu, resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
             Problem::StartedElsewhere => {
-                vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
+                vec![Advice::bring_home(domu, self.is_in_maintenance)]
             }
 
             // The stop mark. `repeat_on` is the host on which to repeat the `stop` or `start`.

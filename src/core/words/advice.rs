@@ -177,6 +177,16 @@ impl Advice {
         OwnCommand::RebuildDisk(disk, host).as_fix_if(condition)
     }
 
+    /// To be typed on the home of a domU that was started elsewhere.
+    pub(crate) fn bring_home(domu: &DomuName, is_in_maintenance: bool) -> Advice {
+        let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu));
+        if is_in_maintenance {
+            reverse.after_maintenance()
+        } else {
+            reverse
+        }
+    }
+
     /// Makes a replica UpToDate that DRBD can compare with no other.
     pub(crate) fn accept_data_of(name: &ResourceName, host: &HostName) -> Advice {
         let accept = format!("drbdadm primary --force {name}; drbdadm secondary {name}");

@@ -216,6 +216,7 @@ impl<'a> Domu<'a> {
             domu: self.name.clone(),
             host: on.host.clone(),
             toolstack: on.toolstack,
+            is_in_maintenance: on.is_in_maintenance,
             how_to_start: match self.silent_host_with_its_name(on) {
                 Some(host) => Advice::failover_despite_namesake(host, &self.name),
                 None => on.how_to_start(&self.name),

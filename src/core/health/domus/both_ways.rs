@@ -5,7 +5,7 @@ use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::snapshot::{DomuSnapshot, network};
-use crate::core::words::advice::Note;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::check::Check;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::diagnostic::Subject;
@@ -32,6 +32,18 @@ pub(super) fn objections(
         precheck::mark_if_cold_works(&mut objections, source, target, migration, ignored);
     }
     objections
+}
+
+/// The one objection to a target that has lost the domU's replicas. It lacks the config too, and the
+/// rebuild brings it.
+pub(super) fn blank_target(source: &DomuSnapshot, target: &DomuSnapshot) -> Option<Objection> {
+    let lost = &target.lost_replicas;
+    if lost.may_have_volumes() || !source.resources().any(|it| lost.contains(it)) {
+        return None;
+    }
+    let rebuild = Advice::rebuild_disks(&Vec::from_iter(&lost.names), &target.host);
+    let what = msg!("{} is blank, and has no replica yet", target.host);
+    Some(Objection::new(Check::Drbd, what, rebuild))
 }
 
 /// Turns an objection to a migration into a finding.

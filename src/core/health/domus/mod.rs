@@ -51,11 +51,16 @@ fn check_domu(
     if report_problems(domu, &on_all_hosts, &here.host, findings).is_break() {
         return;
     }
-    findings.extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
-    if let Some(running) = on_all_hosts
-        .current_host()
-        .and_then(|on_host| on_host.snapshot)
+    let running = on_all_hosts.current_host().and_then(|it| it.snapshot);
+    if let Some(running) = running.filter(|it| it.host != here.host)
+        && let Some(blank) = both_ways::blank_target(running, here)
     {
+        let about = Subject::Return(domu.clone(), running.host.clone());
+        findings.push(both_ways::finding(&about, &blank));
+        return;
+    }
+    findings.extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
+    if let Some(running) = running {
         // A card without `mac=` gets a new address at each start.
         for note in network::cards_without_mac(running, here) {
             findings.push(Finding::warning(domu, "config", note));

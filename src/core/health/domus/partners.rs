@@ -1,7 +1,9 @@
 //! Checks the migration of a domU from this host to each of its partners, as `migrate` would make
 //! it.
 
-use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
+use super::both_ways::{
+    blank_target, finding, objections, warn_of_bridge_settings, warn_of_missed_changes,
+};
 use crate::core::fleet::{Domu, Location};
 use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
@@ -9,7 +11,7 @@ use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::{Advice, Note};
+use crate::core::words::advice::Note;
 use crate::core::words::check::Check;
 use crate::core::words::diagnostic::Subject;
 use crate::core::words::names::{DomuName, HostName};
@@ -190,15 +192,9 @@ impl<'a> PartnerCheck<'a> {
         if is_reported_as_unreachable {
             objections.retain(is_about_domu_itself);
         }
-        // A blank host lacks the config too, and the rebuild brings it.
-        let lost = there.map(|it| &it.lost_replicas);
-        if let Some(lost) = lost.filter(|it| !it.may_have_volumes())
-            && here.resources().any(|it| lost.contains(it))
-        {
-            let rebuild = Advice::rebuild_disks(&Vec::from_iter(&lost.names), host);
-            let what = msg!("{} is blank, and has no replica yet", host);
+        if let Some(blank) = there.and_then(|there| blank_target(here, there)) {
             objections.retain(is_about_domu_itself);
-            objections.push(Objection::new(Check::Drbd, what, rebuild));
+            objections.push(blank);
         }
         // `Check::Domu` objects to a domU that does not run. That is no fault, and is reported as
         // "ready, but stopped". But it also reports what could not be read here, which is one.
