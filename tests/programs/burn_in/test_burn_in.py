@@ -75,6 +75,14 @@ class Prompt(unittest.TestCase):
             self.assertRaises(script.Stop, script.ask_for, "cut-drbd", ALPHA, "false")
 
 
+class Options(unittest.TestCase):
+    def test_what_would_be_ignored_or_fail_later_is_refused(self):
+        for words in (["--gateway", "192.0.2.1"], ["--dir", __file__]):
+            with contextlib.redirect_stderr(io.StringIO()) as said, self.assertRaises(SystemExit):
+                script.parse_options([*HOSTS, *words])
+            self.assertIn(f"error: {words[0]}", said.getvalue())
+
+
 class Run(unittest.TestCase):
     def new_hosts(self, *options):
         folder = tempfile.TemporaryDirectory()
