@@ -11,3 +11,4 @@ mod disk;
 mod interleavings;
 mod leftovers;
 mod migration;
+mod old_data;
