@@ -85,7 +85,7 @@ listen_to a
 is_replicated b
 # An emulated Dom0 is too busy to answer in time until its cluster is up.
 cluster_is_ready a
-on b 'xen-migrate rebalance'
+on b 'xen-migrate rebalance --yes'
 gives 0
 writes_on a
 volume_has_all a b
