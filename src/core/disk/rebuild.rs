@@ -75,13 +75,17 @@ pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -
         if target.former_replica(&job.resource, host).is_some() {
             return Err(why);
         }
-        for source in best_sources(job, survey) {
-            why.advice
-                .push(Advice::accept_data_of(&job.resource, &source.host));
-        }
+        advise_to_accept_a_source(&mut why, job, survey);
         return Err(why);
     }
     survey.check_domus_are_at_rest(job)
+}
+
+fn advise_to_accept_a_source(why: &mut Note, job: &DiskJob, survey: &Survey) {
+    for source in best_sources(job, survey) {
+        why.advice
+            .push(Advice::accept_data_of(&job.resource, &source.host));
+    }
 }
 
 /// The staying hosts whose data may be the newest, or else those whose data is whole but outdated.
@@ -153,10 +157,20 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
     if tasks.is_empty() {
         tasks = connect_tasks(job, survey)?;
     }
-    if tasks.is_empty() {
-        return await_resync(job, job.new_sites(), survey);
+    if !tasks.is_empty() {
+        return Ok(NextStep::Do(tasks));
     }
-    Ok(NextStep::Do(tasks))
+    let mut next = await_resync(job, job.new_sites(), survey);
+    // On DRBD 9, the copy of a Consistent source may stay Consistent too.
+    if let Err(why) = &mut next
+        && survey.answering(job.new_sites()).any(|it| {
+            let replica = it.replica(&job.resource);
+            replica.is_some_and(|it| it.is_connected() && it.may_be_newest())
+        })
+    {
+        advise_to_accept_a_source(why, job, survey);
+    }
+    next
 }
 
 /// A new machine gets the resource as a peer has it.

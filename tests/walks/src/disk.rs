@@ -10,6 +10,8 @@ const A: &str = "dom0-alpha";
 const B: &str = "dom0-beta";
 const C: &str = "dom0-gamma";
 
+const ACCEPT_THE_DATA: &str = "drbdadm primary --force web; drbdadm secondary web";
+
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     /// kill -9 for the process that has the event.
@@ -102,13 +104,20 @@ impl Work {
             if has_begun && ![A, B, C].into_iter().any(names_it) {
                 return Err("status does not name the command".to_string());
             }
-            let again = self.run(lab);
+            let mut again = self.run(lab);
             // No new job begins from a disk that is only Consistent after its host's boot.
             if !has_begun
                 && matches!(fault, Fault::Power(A))
                 && again.err.contains("No other host has an UpToDate copy")
             {
                 return Ok(());
+            }
+            // On DRBD 9 the new copy of such a disk is no better, until a person accepts the data.
+            if matches!(fault, Fault::Power(A)) && again.err.contains(ACCEPT_THE_DATA) {
+                for command in ACCEPT_THE_DATA.split("; ") {
+                    succeeded(lab.run(A, &Vec::from_iter(command.split(' '))))?;
+                }
+                again = self.run(lab);
             }
             succeeded(again)?;
             self.check_is_done(lab)?;

@@ -126,7 +126,8 @@ impl<'a> Domu<'a> {
             let mut local_volumes = disk.replica.volumes.iter();
             local_volumes.any(|volume| matches!(volume.disk, Disk::Outdated | Disk::Consistent))
                 && disk.replica.is_connected()
-                && peer_volumes.all(|volume| !volume.disk.may_be_newest())
+                && peer_volumes.all(|volume| volume.disk != Disk::UpToDate)
+                && disk.replica.better_peer().is_none()
         };
         let mut found = Vec::new();
         for on in &self.hosts {
