@@ -164,10 +164,10 @@ impl Fleet {
     }
 }
 
-/// The targets of two resyncs get the new writes before the old ones, so each may lack some that the
-/// other has. They have not parted if one disk has the writes of both.
+/// The target of a resync gets the new writes before the old ones, so it may lack some that another
+/// replica that is behind has. They have not parted if one disk has the writes of both.
 fn are_catching_up(resource: &Resource, first: &Replica, second: &Replica) -> bool {
     let has_both =
         |it: &Replica| it.writes.includes(&first.writes) && it.writes.includes(&second.writes);
-    first.is_inconsistent() && second.is_inconsistent() && resource.on.values().any(has_both)
+    (first.is_inconsistent() || second.is_inconsistent()) && resource.on.values().any(has_both)
 }
