@@ -161,12 +161,10 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
         return Ok(NextStep::Do(tasks));
     }
     let mut next = await_resync(job, job.new_sites(), survey);
-    // On DRBD 9, the copy of a Consistent source may stay Consistent too.
+    let hosts = survey.answering(job.new_sites());
+    let mut replicas = hosts.filter_map(|it| it.replica(&job.resource));
     if let Err(why) = &mut next
-        && survey.answering(job.new_sites()).any(|it| {
-            let replica = it.replica(&job.resource);
-            replica.is_some_and(|it| it.is_connected() && it.may_be_newest())
-        })
+        && replicas.any(Replica::is_left_consistent)
     {
         advise_to_accept_a_source(why, job, survey);
     }

@@ -248,6 +248,26 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())
     }
 
+    /// Whether all disks are connected, and only Consistent. DRBD 9 leaves them so when it has filled
+    /// a new disk from such a one. The disk that was replaced may have had newer data.
+    pub(crate) fn is_left_consistent(&self) -> bool {
+        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
+        self.is_connected()
+            && self.volumes.iter().any(|v| v.disk == Disk::Consistent)
+            && of_peers.all(|v| v.client || v.disk == Disk::Consistent)
+    }
+
+    /// Whether this idle disk has stayed Consistent although the same volume of a peer is UpToDate, and
+    /// no resync runs. DRBD 9 trusts it again only at the moment of a connect.
+    pub(crate) fn has_not_followed(&self, peer: &PeerVolume) -> bool {
+        let mut volumes = self.volumes.iter();
+        peer.disk == Disk::UpToDate
+            && peer.replication.is_established()
+            && volumes.any(|v| v.number == peer.number && v.disk == Disk::Consistent)
+            && self.is_connected()
+            && !self.peer_is_primary()
+    }
+
     /// A connected peer whose disk may have the newest data, while the one here is Outdated.
     pub(crate) fn better_peer(&self) -> Option<&Peer> {
         let is_outdated_here = |number| {

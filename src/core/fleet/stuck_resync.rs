@@ -3,7 +3,7 @@
 //! By a race, one end of a link can wait for a message that the other will never send. One look
 //! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
 //! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
-//! never stuck, however slow it is.
+//! never stuck, however slow it is. A disk that stays Consistent beside an UpToDate one counts too.
 
 use super::location::Domu;
 use super::on_host::DiskOnHost;
@@ -25,7 +25,7 @@ pub(crate) const LONGEST_DISPUTE: Duration = Duration::from_secs(15);
 /// How long a resync may take to begin. The hosts exchange their bitmaps, and run their handlers.
 const LONGEST_BEGINNING: Duration = Duration::from_secs(120);
 
-/// A resync that waits to begin, or on which the ends of its link disagree.
+/// A resync that waits to begin, or on whose course or result the ends of its link disagree.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Standstill<'a> {
     /// The end that shows it, with its `peer` and that one's `volume`.
@@ -46,10 +46,14 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
             let is_far_end = |other: &HostReplica<'_>| end.peer(*other) == Some(peer);
             let far = replicas.iter().copied().find(is_far_end);
             let seen_from_far = far.and_then(|far| far.peer(end));
-            for volume in peer.volumes.iter().filter(|it| is_in_resync(it)) {
+            for volume in &peer.volumes {
+                let has_not_followed = end.replica.has_not_followed(volume);
+                if !is_in_resync(volume) && !has_not_followed {
+                    continue;
+                }
                 let mut volumes_there = seen_from_far.iter().flat_map(|it| &it.volumes);
-                let is_disputed =
-                    volumes_there.any(|it| it.number == volume.number && disagrees(it, volume));
+                let is_disputed = has_not_followed
+                    || volumes_there.any(|it| it.number == volume.number && disagrees(it, volume));
                 // A target with two sources may keep one of them waiting.
                 let may_be_queued = is_copying(end) || far.is_some_and(is_copying);
                 if is_disputed || (volume.replication.is_beginning() && !may_be_queued) {
@@ -81,7 +85,11 @@ fn is_copying(end: HostReplica<'_>) -> bool {
 /// Whether this replica shows a resync or a peer that needs one. If not, only a peer can show one.
 pub(crate) fn may_have_standstill(replica: &Replica) -> bool {
     let mut volumes = replica.connected_peers().flat_map(|peer| &peer.volumes);
-    volumes.any(|it| is_in_resync(it) || matches!(it.disk, Disk::Outdated | Disk::Inconsistent))
+    volumes.any(|it| {
+        is_in_resync(it)
+            || matches!(it.disk, Disk::Outdated | Disk::Inconsistent)
+            || replica.has_not_followed(it)
+    })
 }
 
 impl<'a> Standstill<'a> {
@@ -151,12 +159,17 @@ impl<'a> Standstill<'a> {
     }
 
     pub(crate) fn message(&self) -> Message {
+        let state = if is_in_resync(self.volume) {
+            self.volume.replication.to_string()
+        } else {
+            Disk::Consistent.to_string()
+        };
         msg!(
             "the resync of {} between {} and {} is stuck ({})",
             self.end.replica.resource,
             self.end.host,
             self.link().display_name(),
-            self.volume.replication
+            state
         )
     }
 
@@ -201,7 +214,9 @@ impl<'a> Domu<'a> {
             let on = self.on(found.end.host)?;
             let still_for = on.disk(&found.end.replica.resource)?.resync_still_for;
             let seconds = still_for.and_then(|it| it.get(&found.peer.name));
-            if seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it))) {
+            let has_lasted =
+                seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it)));
+            if has_lasted || found.end.replica.has_not_followed(found.volume) {
                 let problem = Problem::ResyncStuck {
                     note: found.note(&self.name),
                     holds_back_io: on.running_domain().is_some()

@@ -77,7 +77,7 @@ impl Work {
                     lab.inject(When::Event(event, Phase::Before), action);
                     let first = self.run(&lab);
                     assert_eq!(lab.planned(), 0, "event {event} never came");
-                    self.finish(&lab, fault).map_err(|why| BadResult {
+                    self.finish(&lab, drbd, fault).map_err(|why| BadResult {
                         why,
                         journal: format!("{}{}", first.err, lab.journal()),
                     })
@@ -86,7 +86,7 @@ impl Work {
         }
     }
 
-    fn finish(&self, lab: &Lab, fault: Fault) -> Result<(), String> {
+    fn finish(&self, lab: &Lab, drbd: &str, fault: Fault) -> Result<(), String> {
         if let Fault::Power(host) = fault {
             lab.wait(60_000);
             lab.perform(&Action::Boot(host.into()), None);
@@ -113,7 +113,11 @@ impl Work {
                 return Ok(());
             }
             // On DRBD 9 the new copy of such a disk is no better, until a person accepts the data.
-            if matches!(fault, Fault::Power(A)) && again.err.contains(ACCEPT_THE_DATA) {
+            let is_rebuild_on_9 = drbd == "9" && self.command.starts_with("rebuild");
+            if is_rebuild_on_9
+                && matches!(fault, Fault::Power(A))
+                && again.err.contains(ACCEPT_THE_DATA)
+            {
                 for command in ACCEPT_THE_DATA.split("; ") {
                     succeeded(lab.run(A, &Vec::from_iter(command.split(' '))))?;
                 }

@@ -121,23 +121,18 @@ impl<'a> Domu<'a> {
     /// Consistent, although all its hosts are connected. A failed disk may have the last writes.
     fn only_outdated_disks_problem(&self) -> Option<Problem> {
         let is_outdated_and_best = |disk: &&DiskOnHost<'_>| {
-            // Among more hosts, Consistent disks wait for a further one, which has its own advice.
-            let is_pair = disk.replica.peers.len() == 1;
             let peers = disk.replica.peers.iter();
             let mut peer_volumes = peers.flat_map(|peer| &peer.volumes);
             let mut local_volumes = disk.replica.volumes.iter();
             local_volumes.any(|volume| matches!(volume.disk, Disk::Outdated | Disk::Consistent))
                 && disk.replica.is_connected()
-                && peer_volumes.all(|volume| {
-                    !volume.disk.may_be_newest() || (is_pair && volume.disk == Disk::Consistent)
-                })
-                && disk.replica.better_peer().is_none()
+                && peer_volumes.all(|volume| !volume.disk.may_be_newest())
         };
         let mut found = Vec::new();
         for on in &self.hosts {
             found.extend(
                 on.exclusive_disks()
-                    .filter(is_outdated_and_best)
+                    .filter(|disk| is_outdated_and_best(disk) || disk.replica.is_left_consistent())
                     .map(|disk| (disk.name(), on.host)),
             );
         }
