@@ -203,8 +203,11 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     if !here.has_config_for_boot && !is_taken_over && !starts_at_home {
         text = msg!("{} {}", text, msg!("It does not start at boot here."));
     }
-    let reverse = Advice::bring_home(name, domu.on(home).is_some_and(|it| it.is_in_maintenance));
-    context.print_with_advice(To::Warning, &text, &[reverse.on(home)]);
+    let reverse = match domu.on(home) {
+        Some(there) => there.advice_to_bring_here(Advice::bring_home(name)),
+        None => Advice::bring_home(name).on(home),
+    };
+    context.print_with_advice(To::Warning, &text, &[reverse]);
 }
 
 /// If this host is the domU's home, sends the config to the standbys whose release takes no lists.

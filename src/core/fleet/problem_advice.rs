@@ -72,9 +72,10 @@ impl DomuProblem {
                 attach,
             } => choose_older_disk(domu, resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
-            Problem::StartedElsewhere => {
-                vec![Advice::bring_home(domu, self.is_in_maintenance)]
+            Problem::StartedElsewhere if self.is_in_maintenance => {
+                vec![Advice::bring_home(domu).after_maintenance()]
             }
+            Problem::StartedElsewhere => vec![Advice::bring_home(domu)],
 
             // The stop mark. `repeat_on` is the host on which to repeat the `stop` or `start`.
             Problem::MissedStop(repeat_on) => vec![OwnCommand::Stop(domu).as_fix().on(repeat_on)],

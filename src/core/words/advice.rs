@@ -178,13 +178,8 @@ impl Advice {
     }
 
     /// To be typed on the home of a domU that was started elsewhere.
-    pub(crate) fn bring_home(domu: &DomuName, is_in_maintenance: bool) -> Advice {
-        let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu));
-        if is_in_maintenance {
-            reverse.after_maintenance()
-        } else {
-            reverse
-        }
+    pub(crate) fn bring_home(domu: &DomuName) -> Advice {
+        OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))
     }
 
     /// Makes a replica UpToDate that DRBD can compare with no other.

@@ -89,8 +89,8 @@ pub(super) fn exit_if_already_here(
         session::print_note(context, domu, &note);
     } else if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
         // No migration has brought it here, so only its home can fetch it.
-        let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu));
-        let note = Note::new(msg!("its home is {}", home), [reverse.on(&home)]);
+        let reverse = fleet::advice_at_home(context, domu, &home, Advice::bring_home(domu));
+        let note = Note::new(msg!("its home is {}", home), [reverse]);
         session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))
