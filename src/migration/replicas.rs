@@ -300,8 +300,12 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
             resource,
             host
         );
-        let see = Advice::See(format!("drbdadm get-gi {resource}")).on(&host);
-        context.print_with_advice(To::Warning, &text, &[see]);
+        let advice = match domu.on(&host) {
+            Some(_) => Advice::See(format!("drbdadm get-gi {resource}")),
+            // A host that cannot be asked from here may be able to ask the others.
+            None => Advice::recover(&domu.name),
+        };
+        context.print_with_advice(To::Warning, &text, &[advice.on(&host)]);
     }
     // This counts only the hosts that have answered, and whose release reports generations.
     if domu.has_unread_generation() {

@@ -282,8 +282,8 @@ impl<'a> Domu<'a> {
         };
         // The sender's entry shows what it has left behind: an interrupted migration, or, with
         // `Here`, a domU that has stayed there and a cleanup that is pending.
-        let has_left_entry = sender.state_entry.is_some_and(StateEntry::is_unfinished)
-            || sender.has_state(MigrationState::Here);
+        let has_left_entry =
+            sender.has_unfinished_migration() || sender.has_state(MigrationState::Here);
         sender.activity == Activity::Idle && has_left_entry
     }
 }

@@ -7,6 +7,10 @@ use crate::core::words::advice::Advice;
 use crate::core::words::names::{DomuName, HostName};
 
 impl DomuOnHost<'_> {
+    pub(super) fn can_ask_others(&self) -> bool {
+        self.snapshot.is_none_or(|it| !it.has_no_key)
+    }
+
     /// The other host of an unfinished migration, if DRBD has lost it.
     fn unconnected_partner(&self) -> Option<&HostName> {
         let entry = self.state_entry.filter(|it| it.is_unfinished())?;
@@ -55,6 +59,10 @@ impl Domu<'_> {
         if *problem == Problem::StandAlone
             && let Some(advice) = self.how_to_end_split_brain()
         {
+            // `recover --keep` has to see every side, as this command has.
+            if !on.can_ask_others() {
+                return Vec::from_iter(advice.into_iter().map(|it| it.on(self.here().host)));
+            }
             return advice;
         }
         // The domU runs here, and the cleanup fails without the other host.

@@ -90,10 +90,9 @@ impl<'a> Domu<'a> {
         let home = self.home().and_then(|home| self.on(home));
         let with_config = self.hosts.iter().find(|on_host| on_host.has_config);
         // A host without a key sees only the mismatches of its own disk.
-        let can_compare = |on: &&DomuOnHost<'_>| on.snapshot.is_none_or(|it| !it.has_no_key);
         let best = self
             .current_host()
-            .filter(can_compare)
+            .filter(|on_host| on_host.can_ask_others())
             .or(home)
             .or(with_config);
         best.map_or(mismatch.source.host, |on_host| on_host.host)

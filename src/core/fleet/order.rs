@@ -6,6 +6,7 @@
 
 use super::problem::{DomuProblem, Problem};
 use super::{Domu, DomuOnHost, Location};
+use crate::core::drbd::Role;
 use crate::core::words::advice::Advice;
 use std::mem::discriminant;
 
@@ -60,6 +61,10 @@ impl Domu<'_> {
         );
         match problem {
             Problem::StandAlone if self.is_disconnected_by_move(on) => Some(Precedent::DiskJob),
+            // DRBD connects no third host beside two Primaries.
+            Problem::StandAlone if self.is_third(on) && self.has_migration_with_two_primaries() => {
+                Some(Precedent::OtherProblem)
+            }
             // A host without its disks takes no mark.
             Problem::MissedStop(_) if on.disks.is_empty() && self.has_unfinished_disk_job() => {
                 Some(Precedent::DiskJob)
@@ -75,6 +80,12 @@ impl Domu<'_> {
     pub(crate) fn holds_up_disk_jobs(&self) -> bool {
         let mut problems = self.problems().into_iter();
         problems.any(|it| matches!(it.problem, Problem::OutOfSync(_)) && it.has_command())
+    }
+
+    fn has_migration_with_two_primaries(&self) -> bool {
+        let mut replicas = self.disks().map(|disk| disk.replica);
+        self.hosts.iter().any(DomuOnHost::has_unfinished_migration)
+            && replicas.any(|it| it.role == Role::Primary && it.peer_is_primary())
     }
 
     fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {

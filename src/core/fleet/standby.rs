@@ -73,12 +73,6 @@ fn may_be_kept_disconnected(
     if other_disk.is_diskless() {
         return false;
     }
-    !has_unfinished_migration(standby) && !has_unfinished_migration(other)
-}
-
-/// Whether the state file has an unfinished migration, which may have disconnected any host.
-fn has_unfinished_migration(on_host: &DomuOnHost<'_>) -> bool {
-    on_host
-        .state_entry
-        .is_some_and(|entry| entry.is_unfinished())
+    // An unfinished migration may have disconnected any host.
+    !standby.has_unfinished_migration() && !other.has_unfinished_migration()
 }

@@ -49,7 +49,7 @@ impl<'a> Domu<'a> {
         let is_at_rest = !self.is_busy() && !self.is_rebooting();
         for on in &self.hosts {
             let mut problems = self.problems_of_host(on, is_at_rest);
-            if found.iter().any(|earlier| earlier.problem.needs_recover()) {
+            if found.iter().any(|earlier| self.recovers_too(earlier, on)) {
                 self.drop_solved_by_recover(&mut problems, on, &found);
             }
             let problems = problems.into_iter().map(|it| self.problem_on(on, it));
@@ -143,6 +143,18 @@ impl<'a> Domu<'a> {
         problems
     }
 
+    /// Whether the advice for `earlier` is a `recover` that reaches `on`. That of a third host ends
+    /// no migration between two others.
+    fn recovers_too(&self, earlier: &DomuProblem, on: &DomuOnHost<'a>) -> bool {
+        let is_of_third = self.on(&earlier.host).is_some_and(|it| self.is_third(it));
+        earlier.problem.needs_recover() && !(is_of_third && on.has_unfinished_migration())
+    }
+
+    /// A third host has a replica, and takes no part in the migration.
+    pub(super) fn is_third(&self, on: &DomuOnHost<'a>) -> bool {
+        self.hosts.len() > 2 && on.state_entry.is_none() && on.domains.is_empty()
+    }
+
     /// One of the `earlier` problems advises `recover`, which repairs the other hosts too. So this
     /// drops those `problems` of a further host that the same `recover` would solve.
     fn drop_solved_by_recover(
@@ -151,8 +163,6 @@ impl<'a> Domu<'a> {
         on: &DomuOnHost<'a>,
         earlier: &[DomuProblem],
     ) {
-        // A third host has a replica, and takes no part in the migration.
-        let is_third = self.hosts.len() > 2 && on.state_entry.is_none() && on.domains.is_empty();
         let has_outdated_entry = earlier
             .iter()
             .any(|found| matches!(found.problem, Problem::OutdatedEntry(_)));
@@ -167,7 +177,7 @@ impl<'a> Domu<'a> {
             // entry is the earlier problem, the migration needs a `recover` of its own.
             Problem::Interrupted(..) => has_outdated_entry,
             // `recover` does not look at the replica of a third host, unless it has `--keep`.
-            Problem::StandAlone => is_third && !has_choice,
+            Problem::StandAlone => self.is_third(on) && !has_choice,
             other => !other.needs_recover(),
         });
     }

@@ -15,6 +15,10 @@ impl<'a> DomuOnHost<'a> {
         self.state_entry.is_some_and(|entry| entry.state == state)
     }
 
+    pub(crate) fn has_unfinished_migration(&self) -> bool {
+        self.state_entry.is_some_and(|entry| entry.is_unfinished())
+    }
+
     /// The host to which the domU went from here, by the state file.
     pub(crate) fn sent_to(&self) -> Option<&'a HostName> {
         let entry = self.state_entry?;
