@@ -1,6 +1,6 @@
 //! The writes that a failover may lose: those that its host lacks, if it has said so.
 
-use crate::site::{Domu, Site};
+use crate::site::{Domu, HOSTS, Site};
 use crate::truth;
 use sim::{Fleet, Ran};
 use std::collections::BTreeSet;
@@ -122,6 +122,8 @@ fn has_warned(ran: &Ran, domu: &Domu, is_known_as_old: bool) -> bool {
         let is_accepted = words.contains(&"--accept-old-data") && said.contains(domu.name);
         return (what == domu.name || is_accepted) && said.contains("older than");
     }
-    let is_meant = what == domu.name || what == "ALL" && said.contains(domu.name);
+    // `failover HOST` is short for `failover ALL --host HOST`.
+    let is_for_all = what == "ALL" || HOSTS.contains(&what);
+    let is_meant = what == domu.name || is_for_all && said.contains(domu.name);
     is_meant && said.contains("after the link was lost will be lost")
 }

@@ -21,6 +21,14 @@ struct Problem {
     advice: Vec<Advice>,
 }
 
+impl Problem {
+    /// DomUs whose problems have one cause are named together.
+    fn is_about(&self, domu: &str) -> bool {
+        let subject = self.text.split(':').next().unwrap_or_default();
+        subject.split(", ").any(|it| it == domu)
+    }
+}
+
 struct Advice {
     when: When,
     host: String,
@@ -59,7 +67,8 @@ pub fn put_in_order(game: &mut Game<'_>) -> Verdict {
         let domus = game.site.domus.iter();
         let state: Vec<_> =
             game.truth(|fleet| domus.map(|domu| truth::summary(fleet, domu)).collect());
-        let state = (state, problems(&status).len());
+        let texts = problems(&status).into_iter().map(|it| it.text);
+        let state = (state, Vec::from_iter(texts));
         if states.iter().filter(|earlier| **earlier == state).count() >= 2 {
             break;
         }
@@ -125,7 +134,7 @@ pub fn follow_status(game: &mut Game<'_>, host: &str) -> Verdict<Ran> {
 /// Whether the domU has advice, but none yet for a replaced disk.
 pub fn puts_off_the_disk(status: &Ran, domu: &str) -> bool {
     let mut own = problems(status);
-    own.retain(|it| it.text.starts_with(&format!("{domu}:")) && !it.advice.is_empty());
+    own.retain(|it| it.is_about(domu));
     let mut advice = own.iter().flat_map(|it| &it.advice);
     !own.is_empty() && !advice.any(|it| it.command.contains("create-md"))
 }

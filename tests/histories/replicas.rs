@@ -34,7 +34,8 @@ pub fn confirms(game: &Game<'_>, domu: &Domu, note: &str) -> bool {
         if note.contains("different data generations") {
             return difference(fleet, domu).is_some();
         }
-        let names = domu.resources();
+        let mut names = truth::possible_resources(domu);
+        names.retain(|name| note.contains(&format!(" of {name} ")));
         let resources = names.iter().filter_map(|name| fleet.resource(name));
         let mut links = resources
             .flat_map(|it| it.on.values())

@@ -166,12 +166,16 @@ fn all_return(cluster: &mut Cluster) -> Verdict {
         cluster.play(format!("plug {host}"))?;
         pacemaker::boot(cluster, host)?;
     }
-    for (host, resource) in std::mem::take(&mut cluster.failed_disks) {
+    let replaced = std::mem::take(&mut cluster.failed_disks);
+    for (host, resource) in &replaced {
         cluster.play(format!("replace disk {host} {resource}"))?;
         cluster.must(host, &format!("drbdadm create-md {resource}"))?;
         cluster.must(host, &format!("drbdadm attach {resource}"))?;
     }
     pacemaker::monitor(cluster)?;
+    for (host, resource) in &replaced {
+        accept_data_if_advised(cluster, host, resource)?;
+    }
     pacemaker::monitor_until(cluster, 2, rules::is_failed_over)?;
     rules::orphans_run(cluster, "the return of all hosts")?;
     while let Some(index) =
@@ -189,6 +193,19 @@ fn all_return(cluster: &mut Cluster) -> Verdict {
         cluster.must(host, "xen-migrate status --fleet --exit-code")?;
     }
     rules::nothing_stalls(cluster, "the return of all hosts")
+}
+
+/// DRBD 9 leaves the copy of a Consistent disk Consistent, and only a person may accept that data.
+fn accept_data_if_advised(cluster: &mut Cluster, host: Host, resource: &str) -> Verdict {
+    let commands = format!("drbdadm primary --force {resource}; drbdadm secondary {resource}");
+    let advice = format!("If {host} has the best data that is left: {commands}");
+    let status = cluster.run(host, "xen-migrate status --fleet")?;
+    if status.err.contains(&advice) {
+        for command in commands.split("; ") {
+            cluster.must(host, command)?;
+        }
+    }
+    Ok(())
 }
 
 fn rebalance(cluster: &mut Cluster) -> Verdict {

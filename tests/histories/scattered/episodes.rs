@@ -219,8 +219,12 @@ fn all_return(fleet: &mut Scattered) -> Verdict {
     while let Some(host) = fleet.pick(&fleet.dead.clone()) {
         fleet.dead.retain(|other| *other != host);
         fleet.play(format!("boot {host}"))?;
-        fleet.run(host, "xen-drbd-auto start")?;
+        let boot = fleet.run(host, "xen-drbd-auto start")?;
         fleet.play("pass 70s")?;
+        // The daemon ends that by itself, and starts the domU in its next round.
+        if boot.out.contains("waiting: interrupted migration") {
+            fleet.play("pass 6m")?;
+        }
     }
     let ran = fleet.run_anywhere("xen-migrate rebalance --yes")?;
     let is_in_place =
