@@ -128,11 +128,16 @@ impl<'a> Domu<'a> {
                 && disk.replica.is_connected()
                 && peer_volumes.all(|volume| !volume.disk.may_be_newest())
         };
+        // Otherwise a link between two others may be all that the disks wait for.
+        let are_all_connected = self.disks().all(|disk| disk.replica.is_connected());
+        let is_in_doubt = |disk: &&DiskOnHost<'_>| {
+            is_outdated_and_best(disk) || (are_all_connected && disk.replica.is_left_consistent())
+        };
         let mut found = Vec::new();
         for on in &self.hosts {
             found.extend(
                 on.exclusive_disks()
-                    .filter(|disk| is_outdated_and_best(disk) || disk.replica.is_left_consistent())
+                    .filter(is_in_doubt)
                     .map(|disk| (disk.name(), on.host)),
             );
         }
