@@ -258,13 +258,14 @@ impl Replica {
     }
 
     /// Whether this idle disk has stayed Consistent although the same volume of a peer is UpToDate, and
-    /// no resync runs. DRBD 9 trusts it again only at the moment of a connect.
+    /// no resync runs. DRBD 9 trusts it again only at a connect, and not beside a failed disk.
     pub(crate) fn has_not_followed(&self, peer: &PeerVolume) -> bool {
         let mut volumes = self.volumes.iter();
         peer.disk == Disk::UpToDate
             && peer.replication.is_established()
             && volumes.any(|v| v.number == peer.number && v.disk == Disk::Consistent)
             && self.is_connected()
+            && self.uncompared_peer_volume().is_none()
             && !self.peer_is_primary()
     }
 
