@@ -2,8 +2,8 @@
 //! [`CallError`].
 //!
 //! Most calls need only [`Call::new`]. Some fields apply only to a *watched* program, one that
-//! [`System::watch`](super::System::watch) runs, such as `xl migrate`. Its *transport* is the child
-//! process that carries the memory stream.
+//! [`System::watch`] runs, such as `xl migrate`. Its *transport* is the child process that carries
+//! the memory stream.
 
 use super::System;
 use crate::system::text::quoted;
