@@ -147,7 +147,11 @@ impl Player {
     fn command(&self, words: &[&str]) -> String {
         match *words {
             ["outdate"] => "drbdsetup outdate 0".to_string(),
-            [verb @ ("connect" | "disconnect"), peer, ref options @ ..] => {
+            [
+                verb @ ("connect" | "disconnect" | "invalidate" | "invalidate-remote"),
+                peer,
+                ref options @ ..,
+            ] => {
                 let connection = match self.version {
                     DrbdVersion::V9 => format!("r0:{}", named(peer)),
                     _ => "r0".to_string(),

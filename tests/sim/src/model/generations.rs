@@ -332,6 +332,13 @@ impl Fleet {
             }
         }
         self.send_generations(primary, resource, host);
+        // Its peers take the same generation for a finished resync, and drop their bitmap UUIDs.
+        let replica = self.replica(host, resource).expect("a replica");
+        if replica.waits_for_a_bitmap() {
+            for peer in self.heard_peers(host, resource) {
+                self.send_generations(host, resource, &peer);
+            }
+        }
     }
 
     /// Starts the generation of a forced promotion with DRBD 9. It is not announced as new

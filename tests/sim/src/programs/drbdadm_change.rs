@@ -9,7 +9,7 @@ use crate::model::net_options::NetRefusal;
 use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Arguments, Target, no_minor, terminated};
 use crate::programs::{Ctx, Printed, drbdadm_disk};
-use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing, Role};
+use xen_drbd::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Role};
 
 /// Runs a command for each resource on the command line.
 pub fn run(ctx: &Ctx<'_>, command: &str, arguments: &Arguments<'_>) -> Printed {
@@ -172,15 +172,7 @@ fn action(
             Printed::ok("")
         }
         "resume-io" => resume_io(f, host, name),
-        "invalidate" => {
-            if let Some(peer) = f
-                .replica(host, name)
-                .and_then(|r| r.connected().next().map(|(p, _)| p.clone()))
-            {
-                f.begin_sync(name, &peer, host);
-            }
-            Printed::ok("")
-        }
+        "invalidate" => invalidate(f, host, target),
         "invalidate-remote" => {
             for peer in peers_of(f, host, target) {
                 f.invalidate_peer(host, name, &peer);
@@ -195,6 +187,23 @@ fn action(
         }
         _ => Printed::ok(""),
     }
+}
+
+/// The source is the first peer with good data. Without any connection, the disk waits for one.
+fn invalidate(f: &mut Fleet, host: &str, target: &Target) -> Printed {
+    let (name, named) = (target.resource.as_str(), peers_of(f, host, target));
+    let links = Vec::from_iter(f.replica(host, name).expect("just seen").connected());
+    let mut sources = links.iter().filter(|(peer, _)| named.contains(peer));
+    if let Some((peer, _)) = sources.find(|(_, link)| link.is_up_to_date()) {
+        let peer = peer.to_string();
+        f.begin_sync(name, &peer, host);
+    } else if links.is_empty() {
+        let replica = f.replica_mut(host, name).expect("just seen");
+        replica.disks.fill(Disk::Inconsistent);
+    } else {
+        return Printed::fail(17, "State change failed\n");
+    }
+    Printed::ok("")
 }
 
 pub fn outdate(f: &mut Fleet, host: &str, name: &str) -> Printed {
