@@ -453,6 +453,15 @@ fn change_without_address(
     (!ids.is_empty()).then(|| ids.iter().try_for_each(set))
 }
 
+/// Makes the disk here Inconsistent until a peer has overwritten all of it. DRBD 9 refuses that
+/// while it is connected, but to no UpToDate disk.
+pub(crate) fn invalidate(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<(), DrbdCommandError> {
+    run_drbdadm(system, &["invalidate", resource.as_str()], CHANGE_TIMEOUT)
+}
+
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
     /// The resource as drbd.conf has it.
@@ -495,6 +504,12 @@ impl PeerConnection<'_> {
             &["invalidate-remote", "--reset-bitmap=no", &target],
             CHANGE_TIMEOUT,
         )
+    }
+
+    /// Overwrites the whole disk here with the peer's (DRBD 9).
+    pub(crate) fn invalidate(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
+        let target = self.configured.resource_and_host_operand(&self.peer.name);
+        run_drbdadm(system, &["invalidate", &target], CHANGE_TIMEOUT)
     }
 
     /// Connects with `--discard-my-data`: if DRBD finds a split brain, it overwrites what was

@@ -26,6 +26,7 @@ use crate::core::words::xen::Toolstack;
 use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
 use crate::host::act::connections::resume::resume_dark_links;
+use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, older_releases, own_notes};
@@ -139,7 +140,9 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     // What follows may wait for silent hosts, which must hold up no command.
     drop(lock);
     if *cause == SyncCause::Timer {
-        sync_with_lost_peers(system, &host_state)?;
+        let told = sync_with_lost_peers(system, &host_state);
+        stuck::end_where_writes_are_missed(context, &host_state);
+        told?;
     }
     sent
 }

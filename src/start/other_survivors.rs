@@ -192,7 +192,7 @@ impl<'a> OtherSurvivors<'a> {
 
     /// Disconnects from the peer and connects again, which brings about a handshake.
     fn reconnect(&self, peer: &Peer) -> Result<(), Message> {
-        connections::reconnect(self.system, &self.file.resource, &peer.name, None)?;
+        connections::reconnect(self.system, &self.file.resource, &peer.name, None, || ())?;
         self.wait_for(peer, Peer::is_in_sync)
     }
 

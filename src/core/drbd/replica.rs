@@ -257,16 +257,26 @@ impl Replica {
             && of_peers.all(|v| v.client || v.disk == Disk::Consistent)
     }
 
-    /// Whether this idle disk has stayed Consistent although the same volume of a peer is UpToDate, and
-    /// no resync runs. DRBD 9 trusts it again only at a connect, and not beside a failed disk.
-    pub(crate) fn has_not_followed(&self, peer: &PeerVolume) -> bool {
-        let mut volumes = self.volumes.iter();
-        peer.disk == Disk::UpToDate
-            && peer.replication.is_established()
-            && volumes.any(|v| v.number == peer.number && v.disk == Disk::Consistent)
-            && self.is_connected()
-            && self.uncompared_peer_volume().is_none()
-            && !self.peer_is_primary()
+    /// The state in which the disk here has stayed, although that volume of `peer` is UpToDate and
+    /// no resync runs. DRBD 9 trusts it again only at a connect.
+    pub(crate) fn lagging_disk(&self, peer: &Peer, volume: &PeerVolume) -> Option<&Disk> {
+        let own = self.volumes.iter().find(|it| it.number == volume.number)?;
+        let mut of_peers = self.connected_peers().flat_map(|it| &it.volumes);
+        let is_left = match own.disk {
+            // Beside a failed disk it stays Consistent for a reason.
+            Disk::Consistent => {
+                self.is_connected()
+                    && self.uncompared_peer_volume().is_none()
+                    && !self.peer_is_primary()
+            }
+            // It gets none of the Primary's writes.
+            Disk::Outdated => {
+                peer.role == Role::Primary && of_peers.all(|it| it.replication.is_established())
+            }
+            _ => false,
+        };
+        let is_peer_at_rest = volume.disk == Disk::UpToDate && volume.replication.is_established();
+        (is_left && is_peer_at_rest).then_some(&own.disk)
     }
 
     /// A connected peer whose disk may have the newest data, while the one here is Outdated.

@@ -3,7 +3,7 @@
 //! By a race, one end of a link can wait for a message that the other will never send. One look
 //! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
 //! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
-//! never stuck, however slow it is. A disk that stays Consistent beside an UpToDate one counts too.
+//! never stuck, however slow it is. A disk that lags behind without any resync counts too.
 
 use super::location::Domu;
 use super::on_host::DiskOnHost;
@@ -11,6 +11,7 @@ use super::problem::{DomuProblem, Problem};
 use super::resync::{Position, is_in_resync};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
+use crate::core::replication::forgotten_writes::{Behind, behind_after_reconnect};
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -36,6 +37,17 @@ pub(crate) struct Standstill<'a> {
     far: Option<HostReplica<'a>>,
     /// The other end does not take its part in it.
     is_disputed: bool,
+    /// No resync has begun at all, and the disk of `end` stays in this state.
+    lagging_disk: Option<&'a Disk>,
+}
+
+/// The link of a standstill, as the host that ends it shows it.
+pub(crate) struct StuckLink<'a> {
+    pub near: HostReplica<'a>,
+    pub peer: &'a Peer,
+    pub far: Option<HostReplica<'a>>,
+    /// The near disk must be resynced in full, because a reconnect would hide what it lacks.
+    pub lacks_writes: bool,
 }
 
 /// The standstills between these replicas of one resource.
@@ -47,12 +59,16 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
             let far = replicas.iter().copied().find(is_far_end);
             let seen_from_far = far.and_then(|far| far.peer(end));
             for volume in &peer.volumes {
-                let has_not_followed = end.replica.has_not_followed(volume);
-                if !is_in_resync(volume) && !has_not_followed {
+                let mut lagging_disk = end.replica.lagging_disk(peer, volume);
+                // A disk is rightly Outdated if the peer shows a second Primary, which it misses.
+                if peer.role == Role::Primary && far.is_none_or(|it| it.replica.peer_is_primary()) {
+                    lagging_disk = None;
+                }
+                if !is_in_resync(volume) && lagging_disk.is_none() {
                     continue;
                 }
                 let mut volumes_there = seen_from_far.iter().flat_map(|it| &it.volumes);
-                let is_disputed = has_not_followed
+                let is_disputed = lagging_disk.is_some()
                     || volumes_there.any(|it| it.number == volume.number && disagrees(it, volume));
                 // A target with two sources may keep one of them waiting.
                 let may_be_queued = is_copying(end) || far.is_some_and(is_copying);
@@ -63,6 +79,7 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
                         volume,
                         far,
                         is_disputed,
+                        lagging_disk,
                     });
                 }
             }
@@ -84,11 +101,12 @@ fn is_copying(end: HostReplica<'_>) -> bool {
 
 /// Whether this replica shows a resync or a peer that needs one. If not, only a peer can show one.
 pub(crate) fn may_have_standstill(replica: &Replica) -> bool {
-    let mut volumes = replica.connected_peers().flat_map(|peer| &peer.volumes);
-    volumes.any(|it| {
-        is_in_resync(it)
-            || matches!(it.disk, Disk::Outdated | Disk::Inconsistent)
-            || replica.has_not_followed(it)
+    replica.connected_peers().any(|peer| {
+        peer.volumes.iter().any(|it| {
+            is_in_resync(it)
+                || matches!(it.disk, Disk::Outdated | Disk::Inconsistent)
+                || replica.lagging_disk(peer, it).is_some()
+        })
     })
 }
 
@@ -114,24 +132,38 @@ impl<'a> Standstill<'a> {
         time >= LONGEST_BEGINNING || (self.is_disputed && time >= LONGEST_DISPUTE)
     }
 
-    /// The link as `host` shows it, and its other end, if that host may reconnect it.
-    pub(crate) fn link_to_reconnect(
-        &self,
-        host: &HostName,
-    ) -> Option<(&'a Peer, Option<HostReplica<'a>>)> {
+    /// The link as `host` shows it, if that host may end the standstill.
+    pub(crate) fn link_to_reconnect(&self, host: &HostName) -> Option<StuckLink<'a>> {
         if self.obstacle().is_some() {
             return None;
         }
-        if let Some(far) = self.far.filter(|far| far.host == host) {
-            return Some((far.peer(self.end)?, Some(self.end)));
-        }
         // Only its own host can tell whether a Primary can do without the link.
         let is_judged = self.far.is_some() || self.peer.role == Role::Secondary;
-        (self.end.host == host && is_judged).then_some((self.peer, self.far))
+        let (near, peer, far) = match self.far {
+            Some(far) if far.host == host => (far, far.peer(self.end)?, Some(self.end)),
+            _ if self.end.host == host && is_judged => (self.end, self.peer, self.far),
+            _ => return None,
+        };
+        let behind = behind_after_reconnect(near, peer, far);
+        (behind != Some(Behind::There)).then_some(StuckLink {
+            near,
+            peer,
+            far,
+            lacks_writes: behind == Some(Behind::Here),
+        })
+    }
+
+    /// Whether the link itself works, so that it need not be interrupted.
+    pub(crate) fn needs_only_a_resync(&self) -> bool {
+        let behind = behind_after_reconnect(self.end, self.peer, self.far);
+        self.lagging_disk == Some(&Disk::Outdated) && behind == Some(Behind::Here)
     }
 
     /// Why the link must not be interrupted while the disk is in use.
     fn obstacle(&self) -> Option<Message> {
+        if self.needs_only_a_resync() {
+            return None;
+        }
         for end in [Some(self.end), self.far].into_iter().flatten() {
             let replica = end.replica;
             let is_primary = replica.role == Role::Primary;
@@ -159,10 +191,9 @@ impl<'a> Standstill<'a> {
     }
 
     pub(crate) fn message(&self) -> Message {
-        let state = if is_in_resync(self.volume) {
-            self.volume.replication.to_string()
-        } else {
-            Disk::Consistent.to_string()
+        let state = match self.lagging_disk {
+            Some(disk) => disk.to_string(),
+            None => self.volume.replication.to_string(),
         };
         msg!(
             "the resync of {} between {} and {} is stuck ({})",
@@ -216,7 +247,7 @@ impl<'a> Domu<'a> {
             let seconds = still_for.and_then(|it| it.get(&found.peer.name));
             let has_lasted =
                 seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it)));
-            if has_lasted || found.end.replica.has_not_followed(found.volume) {
+            if has_lasted || found.lagging_disk.is_some() {
                 let problem = Problem::ResyncStuck {
                     note: found.note(&self.name),
                     holds_back_io: on.running_domain().is_some()

@@ -2,6 +2,7 @@
 //!
 //! * [`absent_host`]: whether a host that is absent may hold newer data, or run the guest.
 //! * [`connect`]: whether two replicas may connect.
+//! * [`forgotten_writes`]: which disk a reconnect would leave without some writes.
 //! * [`lone_writes`]: which replica has to disconnect, or DRBD overwrites its writes.
 //! * [`mismatch`] and [`verify`]: whether connected disks agree.
 //! * [`missing_in_kernel`]: what the kernel lacks of drbd.conf.
@@ -10,6 +11,7 @@
 
 pub(crate) mod absent_host;
 pub(crate) mod connect;
+pub(crate) mod forgotten_writes;
 pub(crate) mod lone_writes;
 pub(crate) mod mismatch;
 mod missing_in_kernel;

@@ -6,6 +6,7 @@
 
 use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
+use crate::core::replication::forgotten_writes;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::left_behind::LeftBehind;
 use crate::core::words::names::{HostName, ResourceName, unique};
@@ -42,7 +43,11 @@ impl DrbdState {
             (replica.is_standalone() || is_idle_and_marked)
                 && !replica.volumes.iter().any(|volume| volume.disk.is_lost())
         };
-        wanted.retain(|replica| self.needs_data_generation(replica) || may_be_split(replica));
+        wanted.retain(|replica| {
+            self.needs_data_generation(replica)
+                || may_be_split(replica)
+                || forgotten_writes::needs_generation(replica)
+        });
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
         let generations = self.metadata.generations(system, &names);
         for replica in wanted {

@@ -29,8 +29,8 @@ use crate::system::System;
 use permit::connect_permit;
 use std::time::Duration;
 
-/// How often [`reconnect`] tries to connect.
-const CONNECT_ATTEMPTS: u32 = 5;
+/// How often [`with_retries`] tries.
+const ATTEMPTS: u32 = 5;
 
 /// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
 /// attempt may fail.
@@ -185,12 +185,13 @@ pub(super) fn take_data_of(
 
 /// Ends a working connection and begins it again, so that DRBD compares the two disks anew. One end
 /// must be Secondary: it has then written nothing by itself. If the peer is Primary, `far` must be
-/// what its host shows.
+/// what its host shows. `while_apart` runs between the two steps.
 pub(crate) fn reconnect(
     system: &dyn System,
     resource: &ResourceName,
     peer_name: &str,
     far: Option<HostReplica<'_>>,
+    while_apart: impl FnOnce(),
 ) -> Result<(), Message> {
     let changed = || msg!("DRBD has changed meanwhile");
     let (_, snapshot) = read_with_options(system, None, resource)?;
@@ -222,14 +223,21 @@ pub(crate) fn reconnect(
     // Nothing else would connect it again. So the connect is tried several times, and also after a
     // disconnect that has failed, which may have taken effect all the same.
     let disconnected = connection.disconnect(system);
-    let mut connected = connection.connect(system, permit.clone());
-    for _ in 1..CONNECT_ATTEMPTS {
-        if connected.is_err() {
+    while_apart();
+    let connected = with_retries(system, || connection.connect(system, permit.clone()));
+    Ok(disconnected.and(connected)?)
+}
+
+/// For a step that must not be left undone. DRBD may refuse it while another change is under way.
+fn with_retries<E>(system: &dyn System, step: impl Fn() -> Result<(), E>) -> Result<(), E> {
+    let mut result = step();
+    for _ in 1..ATTEMPTS {
+        if result.is_err() {
             system.sleep_uninterrupted(Duration::from_secs(1));
-            connected = connection.connect(system, permit.clone());
+            result = step();
         }
     }
-    Ok(disconnected.and(connected)?)
+    result
 }
 
 /// Waits until the resource is ready, or the time for a handshake is over, and returns it as it is

@@ -3,20 +3,23 @@
 //! Every command that waits for a resync calls this. It goes only by what it has watched itself,
 //! because two looks that are far apart may have met the beginnings of two healthy resyncs.
 
-use super::{reconnect, wait_until};
+use super::{reconnect, wait_until, with_retries};
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Peer, Replica};
 use crate::core::fleet::{Standstill, is_resyncing, may_have_standstill, standstills};
+use crate::core::replication::forgotten_writes::misses_writes;
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::storage::all_resources_of;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::drbd::{PeerConnection, invalidate};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostState, drbd_state};
 use crate::host::peers::Peers;
-use crate::host::store::resyncs;
+use crate::host::store::{domu_lists, resyncs};
 use crate::msg;
-use crate::system::{SleepEnd, To};
+use crate::system::{SleepEnd, System, To};
 use std::time::Duration;
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(3);
@@ -28,6 +31,8 @@ pub(crate) struct StuckResyncs {
     pub has_reconnected: bool,
     /// One could not be ended. That was printed, with advice.
     pub is_any_left: bool,
+    /// A disk here needs a full resync, which could not be begun. DRBD may call it UpToDate.
+    pub may_lack_writes: bool,
 }
 
 /// Ends the stuck resyncs of the disks in the domU's config.
@@ -48,6 +53,27 @@ pub(crate) fn end_of_batch(
     watch(context, &here.host, &wanted, |it| {
         it.link_to_reconnect(&here.host).is_some()
     })
+}
+
+/// For the timer: ends those that keep a running guest's writes from a disk here.
+pub(crate) fn end_where_writes_are_missed(context: Context<'_>, here: &HostState) {
+    let mut missing = Vec::from_iter(here.drbd.replicas.iter().filter(|it| misses_writes(it)));
+    if missing.is_empty() {
+        return;
+    }
+    let own = domu_lists::read_own(context.system).list;
+    let received = domu_lists::all_received(context.system);
+    let mut wanted = Vec::new();
+    for (domu, listed) in received.values().chain([&own]).flat_map(|it| &it.domus) {
+        let is_its = |it: &mut &Replica| listed.resources.contains(&it.resource);
+        let names = suspects(missing.extract_if(.., is_its));
+        if !names.is_empty() {
+            wanted.push((domu.clone(), names));
+        }
+    }
+    watch(context, &here.host, &wanted, |it| {
+        it.link_to_reconnect(&here.host).is_some()
+    });
 }
 
 fn suspects_of(context: Context<'_>, here: &HostState, domu: &DomuName) -> Vec<ResourceName> {
@@ -101,10 +127,13 @@ fn watch(
     loop {
         let (mut own, mut questions) = (Vec::new(), Vec::new());
         for (domu, names) in wanted {
-            for here in names
+            for mut here in names
                 .iter()
                 .filter_map(|it| drbd.resource_without_options(it))
             {
+                if may_have_standstill(&here.replica) {
+                    drbd.add_generations(system, [&mut here.replica]);
+                }
                 for link in links(&here.replica, Some(&here.configured)) {
                     let host = link.connected_host_with_disk();
                     questions.extend(host.map(|it| (it.clone(), (domu.clone(), names.clone()))));
@@ -165,23 +194,69 @@ fn end_one(
     result: &mut StuckResyncs,
 ) -> Result<(), Note> {
     let (system, name) = (context.system, stuck.resource());
-    let link = stuck.link_to_reconnect(us);
-    let (peer, far) = link.ok_or_else(|| stuck.note(domu))?;
-    let text = msg!("{}: {}; reconnecting ...", domu, stuck.message());
+    let link = stuck
+        .link_to_reconnect(us)
+        .ok_or_else(|| stuck.note(domu))?;
+    let with_see = |why| Note::new(why, [Advice::See("dmesg | grep drbd".to_string())]);
+    let text = if link.lacks_writes {
+        msg!(
+            "{}: {}; resyncing the whole disk here ...",
+            domu,
+            stuck.message()
+        )
+    } else {
+        msg!("{}: {}; reconnecting ...", domu, stuck.message())
+    };
     system.log(&text.english());
     context.warn_asker(text);
     result.has_reconnected = true;
 
-    let is_this = |now: &Peer| now.name == peer.name;
-    let is_connected = |now: &Replica| now.connected_peers().any(is_this);
-    let is_over = |now: &Replica| is_connected(now) && !is_resyncing(now);
-    let after = reconnect(system, name, &peer.name, far)
-        .and_then(|()| wait_until(system, drbd, name, is_over));
-    let why = match after {
-        Ok(replica) if is_connected(&replica) => return Ok(()),
-        Ok(_) => msg!("DRBD {} has not connected.", name),
-        Err(why) => why,
+    // DRBD keeps the marks for an Inconsistent disk, and trusts it only after a resync. So once it
+    // is invalidated, whatever interrupts the rest does no harm.
+    let mut needs_invalidating = link.lacks_writes;
+    let mut ended = Ok(());
+    if !stuck.needs_only_a_resync() {
+        let while_apart = || {
+            needs_invalidating = needs_invalidating && invalidate(system, name).is_err();
+        };
+        ended = reconnect(system, name, &link.peer.name, link.far, while_apart)
+            .and_then(|()| await_connection(system, drbd, name, link.peer));
+    }
+    if !needs_invalidating {
+        return ended.map_err(with_see);
+    }
+
+    let connection = PeerConnection {
+        configured: link.near.configured,
+        peer: link.peer,
     };
-    let see = Advice::See("dmesg | grep drbd".to_string());
-    Err(Note::new(why, [see]))
+    let from_peer = || connection.invalidate(system);
+    let Err(why) = ended.and_then(|()| Ok(with_retries(system, from_peer)?)) else {
+        return Ok(());
+    };
+    result.may_lack_writes = true;
+    let mut note = with_see(msg!("DRBD {} on {} may lack writes: {}", name, us, why));
+    let operand = link
+        .near
+        .configured
+        .resource_and_host_operand(&link.peer.name);
+    let command = format!("drbdadm invalidate {operand}");
+    note.advice
+        .push(Advice::If(msg!("that is resolved"), command));
+    Err(note)
+}
+
+/// Gives DRBD some time for the resync, too.
+fn await_connection(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+    peer: &Peer,
+) -> Result<(), Message> {
+    let is_connected = |now: &Replica| now.connected_peers().any(|it| it.name == peer.name);
+    let is_over = |now: &Replica| is_connected(now) && !is_resyncing(now);
+    if !is_connected(&wait_until(system, drbd, name, is_over)?) {
+        return Err(msg!("DRBD {} has not connected.", name));
+    }
+    Ok(())
 }

@@ -19,6 +19,8 @@ pub enum InspectError {
     FaultyFile(Note),
     /// The state file could not be written, and is unchanged.
     StateFileUnwritable(String),
+    /// What DRBD shows of a disk cannot be trusted.
+    DiskMayLackWrites,
 }
 
 impl InspectError {
@@ -46,6 +48,9 @@ impl InspectError {
             }
             InspectError::StateFileUnwritable(why) => {
                 msg!("cannot write {}: {}", status_file::PATH, why).into()
+            }
+            InspectError::DiskMayLackWrites => {
+                msg!("Start nothing on that disk until it has been resynced.").into()
             }
         }
     }

@@ -1,0 +1,87 @@
+//! Finds the disk that a reconnect would leave without some writes, although DRBD calls it UpToDate.
+//!
+//! DRBD 9 gives an Outdated disk no writes, but it may give it the Primary's new generation. The
+//! other hosts mark what that disk misses. When two disks of one generation connect, DRBD clears
+//! those marks and copies nothing. So that disk is invalidated first, which only its host can do.
+
+use super::mismatch::HostReplica;
+use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Role};
+
+/// The end of a link whose disk lacks writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Behind {
+    Here,
+    There,
+}
+
+/// Which end would lack writes if the link to `peer` were only reconnected. `far` is what that
+/// peer's host shows. A generation or marks that could not be seen rule nothing out.
+pub(crate) fn behind_after_reconnect(
+    near: HostReplica<'_>,
+    peer: &Peer,
+    far: Option<HostReplica<'_>>,
+) -> Option<Behind> {
+    // Only the writes of a third host can pass one of two connected disks by.
+    if !near.configured.has_three_disks() {
+        return None;
+    }
+    if far.is_some_and(|far| have_other_generations(near.replica, far.replica)) {
+        return None;
+    }
+    let seen_from_far = far.and_then(|far| far.peer(near));
+    if has_writes_for(near.replica, peer, seen_from_far) {
+        return Some(Behind::There);
+    }
+    let is_behind = match far.zip(seen_from_far) {
+        Some((far, us)) => has_writes_for(far.replica, us, Some(peer)),
+        None => near.replica.role == Role::Secondary && near.replica.better_peer() == Some(peer),
+    };
+    is_behind.then_some(Behind::Here)
+}
+
+/// Whether the replica may be an end of a stuck resync, whose generation can spare a full resync.
+pub(crate) fn needs_generation(replica: &Replica) -> bool {
+    let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
+    let is_beginning = volumes.any(|it| it.replication.is_beginning());
+    replica.peers.len() > 1 && (is_beginning || replica.better_peer().is_some())
+}
+
+/// Whether the Primary's writes pass this disk by, although the two are connected and no resync runs
+/// between them. DRBD forgets that as soon as a link flaps.
+pub(crate) fn misses_writes(replica: &Replica) -> bool {
+    let is_at_rest = |peer: &Peer| peer.role == Role::Primary && peer.is_in_sync();
+    let is_outdated = replica.volumes.iter().any(|it| it.disk == Disk::Outdated);
+    is_outdated && replica.peers.len() > 1 && replica.connected_peers().any(is_at_rest)
+}
+
+/// Then DRBD keeps the marks, and copies those blocks by itself.
+fn have_other_generations(one: &Replica, other: &Replica) -> bool {
+    match (&one.data_generation, &other.data_generation) {
+        (Some(one), Some(other)) => one.current.is_disjoint(&other.current),
+        _ => false,
+    }
+}
+
+/// Whether `source` has writes that `target` lacks, and `target` has none that `source` needs.
+/// `seen_from_target` is the same link at its other end.
+fn has_writes_for(source: &Replica, target: &Peer, seen_from_target: Option<&Peer>) -> bool {
+    let is_in_use = source.role == Role::Primary || source.peer_is_primary();
+    let has_no_marks_itself = seen_from_target.is_some_and(|it| it.out_of_sync_kib() == 0);
+    let lacks_writes = |volume: &PeerVolume| {
+        let is_marked = volume.out_of_sync_kib.is_some_and(|kib| kib > 0);
+        match volume.disk {
+            // The guest may write between this look and the reconnect.
+            Disk::Outdated | Disk::Consistent => is_marked || is_in_use,
+            Disk::UpToDate => is_marked && has_no_marks_itself,
+            // DRBD keeps the marks for an Inconsistent disk.
+            _ => false,
+        }
+    };
+    source.is_up_to_date()
+        && target.role == Role::Secondary
+        && target.volumes.iter().any(lacks_writes)
+}
+
+#[cfg(test)]
+#[path = "forgotten_writes_tests.rs"]
+mod tests;
