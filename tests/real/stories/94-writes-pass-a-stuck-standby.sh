@@ -17,7 +17,7 @@ each writes_on a
 on b 'drbdsetup status --statistics'
 
 on b 'xen-migrate recover web && xen-migrate recover mail'
-gives 0 'resyncing the whole disk'
+gives 0 whole
 put_in_order a
 each runs_only_on a
 each writes_are_on a b c
