@@ -3,6 +3,10 @@
 use std::env;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
+
+/// How long `READY=1` waits for a service manager that is behind with its reading.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tells systemd's watchdog that this service is alive while it runs programs
 /// (sd_watchdog_enabled(3)): starting many domUs, or one slow `xl create`, takes longer than the
@@ -23,7 +27,7 @@ fn is_watchdog_for(pid: Option<&str>, own_pid: u32) -> bool {
 /// no error if there is no service manager.
 ///
 /// The crate sd-notify blocks while the service manager does not read, and domUs would start late.
-/// This never blocks.
+/// Here only `READY=1` waits, because no other message follows that could replace it.
 pub(crate) fn notify(state: &str) {
     let Some(name) = env::var_os("NOTIFY_SOCKET") else {
         return;
@@ -34,7 +38,8 @@ pub(crate) fn notify(state: &str) {
         None => SocketAddr::from_pathname(name.as_ref()),
     };
     if let (Ok(address), Ok(socket)) = (address, UnixDatagram::unbound()) {
-        let _ = socket.set_nonblocking(true);
+        let _ = socket.set_nonblocking(!state.starts_with("READY=1"));
+        let _ = socket.set_write_timeout(Some(READY_TIMEOUT));
         let _ = socket.send_to_addr(state.as_bytes(), &address);
     }
 }

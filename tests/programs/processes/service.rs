@@ -126,6 +126,42 @@ fn the_service_manager_is_told() {
     assert!(said.starts_with("READY=1\n"), "{said}");
 }
 
+/// The signs of life of one round can fill the queue of a service manager that is busy.
+#[test]
+fn a_full_queue_delays_no_start_and_loses_no_ready() {
+    let hosts = Hosts::pair_8_4();
+    stop_web(&hosts);
+    let socket = hosts.temp.path().join("notify");
+    let heard = UnixDatagram::bind(&socket).unwrap();
+    // Each sender has a limit of its own, which may be lower than that of the queue.
+    loop {
+        let sender = UnixDatagram::unbound().unwrap();
+        sender.set_nonblocking(true).unwrap();
+        if sender.send_to(b"WATCHDOG=1", &socket).is_err() {
+            break;
+        }
+    }
+    let mut daemon = hosts
+        .folder
+        .command(A, &["xen-drbd-auto", "daemon", "--start"])
+        .env("NOTIFY_SOCKET", &socket)
+        .env("WATCHDOG_USEC", "4000")
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    wait_for_output(&hosts, A, "xl list", "web");
+    // A daemon that drops the message ends meanwhile.
+    std::thread::sleep(Duration::from_secs(2));
+    heard
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    let mut buffer = [0; 512];
+    while !buffer.starts_with(b"READY=1\n") {
+        heard.recv(&mut buffer).unwrap();
+    }
+    assert!(daemon.wait().unwrap().success());
+}
+
 #[test]
 fn the_journal_has_each_decision_once() {
     for is_journal in [true, false] {
