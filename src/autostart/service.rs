@@ -17,7 +17,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Failure, failed};
 use crate::core::words::message::Message;
 use crate::host::context::Context;
-use crate::host::lone_writes;
+use crate::host::demotion;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
@@ -116,7 +116,7 @@ fn start_daemon(context: Context<'_>, waiting: &Message) -> Result<(), Failure> 
 /// Stops the daemon. Running domUs are not affected.
 pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     // At a shutdown of the host, this is the last command of ours before the guests end.
-    lone_writes::before_end_of_host(context.system);
+    demotion::before_end_of_host(context.system);
     let text = if stop_daemon(context)? {
         msg!("Stopped. Running domUs are not affected.")
     } else {

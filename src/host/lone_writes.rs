@@ -2,14 +2,13 @@
 //! request. [`crate::core::replication::lone_writes`] has the rules.
 
 use crate::core::drbd::generation::DataGeneration;
-use crate::core::drbd::{DrbdVersion, Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::lone_writes::{links_at_risk, peers_to_leave};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
-use crate::drbd::{PeerConnection, get_gi, loaded_version};
+use crate::drbd::{PeerConnection, get_gi};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::record::{Record, Rules};
@@ -93,12 +92,9 @@ pub(crate) fn answer(
     Ok(())
 }
 
-/// To be called before these replicas become Secondary: has the hosts that are at risk protect
-/// their writes. It runs no program unless there is one, and goes on if one does not answer.
-pub(crate) fn before_demotion<'a>(
-    system: &dyn System,
-    replicas: impl IntoIterator<Item = (&'a Replica, &'a ResourceConfig)>,
-) {
+/// Has the hosts protect their writes that are at risk when these replicas become Secondary. It
+/// runs no program unless there is one, and goes on if one does not answer.
+pub(super) fn warn_hosts_at_risk(system: &dyn System, replicas: &[(&Replica, &ResourceConfig)]) {
     let mut at_risk = BTreeMap::<HostName, Vec<ResourceName>>::new();
     for (replica, configured) in replicas {
         for link in links_at_risk(replica, configured) {
@@ -112,24 +108,6 @@ pub(crate) fn before_demotion<'a>(
     }
     for (host, names) in at_risk {
         system.log_error(ask(system, &host, &names));
-    }
-}
-
-/// The same before a guest ends. With `auto-promote`, DRBD then demotes its disks by itself.
-pub(crate) fn before_end_of_guest(system: &dyn System, here: &DomuSnapshot) {
-    let replicas = here.replicas.iter();
-    before_demotion(system, replicas.map(|it| (&it.replica, &it.configured)));
-}
-
-/// The same for all resources of this host.
-pub(crate) fn before_end_of_host(system: &dyn System) {
-    if loaded_version(system) == Some(DrbdVersion::V9)
-        && let Ok(us) = hostname::host(system)
-    {
-        let here = drbd_state(system, &us);
-        let configured = here.conf.resources.iter();
-        let replicas = configured.filter_map(|it| Some((here.kernel_replica(&it.resource)?, it)));
-        before_demotion(system, replicas);
     }
 }
 

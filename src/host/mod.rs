@@ -11,6 +11,7 @@
 pub(crate) mod act;
 pub mod context;
 pub(crate) mod cut_links;
+pub(crate) mod demotion;
 pub(crate) mod disk_doubts;
 pub(crate) mod left_behind;
 pub(crate) mod local_disks;

@@ -7,7 +7,7 @@ use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
-use crate::host::lone_writes;
+use crate::host::demotion;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life;
@@ -165,7 +165,7 @@ impl<'a> LockedResource<'a> {
     }
 
     pub(super) fn demote(&self) -> Result<(), Message> {
-        lone_writes::before_demotion(self.system, [(&self.replica, &self.configured)]);
+        demotion::before_demotion(self.system, [(&self.replica, &self.configured)]);
         self.retry(|| drbd::demote(self.system, self.name()), CLOSING_TIME)
     }
 

@@ -11,7 +11,7 @@ use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
-use crate::host::lone_writes;
+use crate::host::demotion;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::domu_lock;
@@ -153,7 +153,7 @@ fn prepare_resources(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName>
     });
     match snapshot {
         Ok(snapshot) => {
-            lone_writes::before_end_of_guest(system, &snapshot);
+            demotion::before_end_of_guest(system, &snapshot);
             snapshot.resources().cloned().collect()
         }
         Err(why) => {

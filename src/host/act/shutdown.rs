@@ -6,8 +6,8 @@ use crate::core::words::message::Message;
 use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
+use crate::host::demotion;
 use crate::host::left_behind::own_notes;
-use crate::host::lone_writes;
 use crate::{msg, xen};
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ pub(crate) fn shut_down_guest(
     if let Err(why) = cap::lift_leftover_cap(system, domu) {
         system.log(&format!("{domu} may still be slowed: {}", why.english()));
     }
-    lone_writes::before_end_of_guest(system, here);
+    demotion::before_end_of_guest(system, here);
     let until = system.clock() + timeout;
     let mut asked_id = None;
     let mut powered_off_at = None;

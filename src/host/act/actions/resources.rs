@@ -9,7 +9,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
-use crate::host::lone_writes;
+use crate::host::demotion;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::system::System;
@@ -142,7 +142,7 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         // The first attempt only waits: `block-drbd` may be demoting the resource already.
         if is_first_attempt {
             is_first_attempt = false;
-            lone_writes::before_demotion(system, [(&snapshot.replica, &snapshot.configured)]);
+            demotion::before_demotion(system, [(&snapshot.replica, &snapshot.configured)]);
             return still_not_secondary();
         }
         let demoted = drbd::demote(system, resource);

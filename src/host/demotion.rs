@@ -1,0 +1,37 @@
+//! Prepares the other replicas for a demotion. With three of them, DRBD 9 can lose writes when no
+//! Primary is left.
+
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::snapshot::DomuSnapshot;
+use crate::drbd::loaded_version;
+use crate::host::lone_writes;
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::drbd_state;
+use crate::system::System;
+
+/// To be called before these replicas become Secondary. It runs no program if all is in order.
+pub(crate) fn before_demotion<'a>(
+    system: &dyn System,
+    replicas: impl IntoIterator<Item = (&'a Replica, &'a ResourceConfig)>,
+) {
+    let replicas = Vec::from_iter(replicas);
+    lone_writes::warn_hosts_at_risk(system, &replicas);
+}
+
+/// The same before a guest ends. With `auto-promote`, DRBD then demotes its disks by itself.
+pub(crate) fn before_end_of_guest(system: &dyn System, here: &DomuSnapshot) {
+    let replicas = here.replicas.iter();
+    before_demotion(system, replicas.map(|it| (&it.replica, &it.configured)));
+}
+
+/// The same for all resources of this host.
+pub(crate) fn before_end_of_host(system: &dyn System) {
+    if loaded_version(system) == Some(DrbdVersion::V9)
+        && let Ok(us) = hostname::host(system)
+    {
+        let here = drbd_state(system, &us);
+        let configured = here.conf.resources.iter();
+        let replicas = configured.filter_map(|it| Some((here.kernel_replica(&it.resource)?, it)));
+        before_demotion(system, replicas);
+    }
+}
