@@ -2,8 +2,10 @@
 //! Primary is left.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::snapshot::DomuSnapshot;
-use crate::drbd::loaded_version;
+use crate::core::words::message::Message;
+use crate::drbd::{PeerConnection, loaded_version};
 use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
@@ -16,6 +18,16 @@ pub(crate) fn before_demotion<'a>(
 ) {
     let replicas = Vec::from_iter(replicas);
     lone_writes::warn_hosts_at_risk(system, &replicas);
+    for (replica, configured) in replicas {
+        for peer in peers_passed_over(replica) {
+            let (name, host) = (&replica.resource, &peer.name);
+            system.log(&format!(
+                "{name}: resyncing the writes that {host} has missed"
+            ));
+            let resync = PeerConnection { configured, peer }.resync(system);
+            system.log_error(resync.map_err(Message::from));
+        }
+    }
 }
 
 /// The same before a guest ends. With `auto-promote`, DRBD then demotes its disks by itself.

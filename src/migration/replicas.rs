@@ -21,6 +21,7 @@ use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::Peers;
+use crate::host::store::declared::LAST_WRITERS;
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::system::{SleepEnd, System, To};
@@ -152,7 +153,10 @@ fn try_repair(
         let here = session.inspect_here()?;
         let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
         let on_all_hosts = Domu::from_snapshots(&here, &others);
-        let mut mismatches = on_all_hosts.mismatches();
+        let writers = LAST_WRITERS.known_entries(context.system);
+        let found = on_all_hosts.mismatches().into_iter();
+        let mut mismatches =
+            Vec::from_iter(found.map(|it| it.with_last_writer(writers.get(it.resource()))));
         // Marked blocks that a resync of this command has left behind are repaired in any scope.
         mismatches.retain(|mismatch| {
             scope == RepairScope::Everything

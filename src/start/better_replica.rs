@@ -19,9 +19,6 @@ pub(crate) fn await_data(
     let mut idle = Vec::from_iter(names.filter_map(|name| here.drbd.kernel_replica(name)));
     idle.retain(|it| it.role == Role::Secondary && !it.peer_is_primary());
     let resyncs = stuck::end(context, &here.host, &planned.domu, idle.clone());
-    if resyncs.may_lack_writes {
-        return Err(InspectError::DiskMayLackWrites);
-    }
     let mut has_changed = resyncs.has_reconnected;
     for replica in idle.iter().filter(|it| it.better_peer().is_some()) {
         // The gate judges what has come of it.

@@ -150,6 +150,10 @@ pub struct Replica {
     /// DRBD 8.4 has stopped trying to connect for want of its address. Older releases do not tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_given_up: bool,
+    /// It lacks writes, and DRBD has not taken its `invalidate` yet. Its disks are given as
+    /// Inconsistent, whatever the kernel calls them. Older releases do not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub owes_full_resync: bool,
 }
 
 impl Replica {
@@ -166,6 +170,7 @@ impl Replica {
             data_generation: None,
             has_late_disk: false,
             has_given_up: false,
+            owes_full_resync: false,
         }
     }
 
@@ -262,6 +267,7 @@ impl Replica {
     pub(crate) fn lagging_disk(&self, peer: &Peer, volume: &PeerVolume) -> Option<&Disk> {
         let own = self.volumes.iter().find(|it| it.number == volume.number)?;
         let mut of_peers = self.connected_peers().flat_map(|it| &it.volumes);
+        let is_at_rest = of_peers.all(|it| it.replication.is_established());
         let is_left = match own.disk {
             // Beside a failed disk it stays Consistent for a reason.
             Disk::Consistent => {
@@ -269,14 +275,17 @@ impl Replica {
                     && self.uncompared_peer_volume().is_none()
                     && !self.peer_is_primary()
             }
-            // It gets none of the Primary's writes.
-            Disk::Outdated => {
-                peer.role == Role::Primary && of_peers.all(|it| it.replication.is_established())
-            }
-            _ => false,
+            Disk::Outdated => is_at_rest && self.is_passed_over_by(peer),
+            _ => is_at_rest && self.owes_full_resync,
         };
         let is_peer_at_rest = volume.disk == Disk::UpToDate && volume.replication.is_established();
         (is_left && is_peer_at_rest).then_some(&own.disk)
+    }
+
+    /// Whether `peer` is a Primary that gives the disk here none of its writes, and no resync either.
+    pub(crate) fn is_passed_over_by(&self, peer: &Peer) -> bool {
+        let is_outdated = self.volumes.iter().any(|it| it.disk == Disk::Outdated);
+        is_outdated && peer.role == Role::Primary && peer.is_in_sync()
     }
 
     /// A connected peer whose disk may have the newest data, while the one here is Outdated.

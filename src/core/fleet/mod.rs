@@ -118,7 +118,7 @@ pub(crate) use resync::{
 };
 pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
-pub(crate) use stuck_resync::{Standstill, may_have_standstill, standstills};
+pub(crate) use stuck_resync::{Remedy, Standstill, may_have_standstill, standstills};
 pub(crate) use trail::{Trail, TrailSources, third_primary};
 pub(crate) use verdict::Verdict;
 pub use verdict::WitnessedGuests;

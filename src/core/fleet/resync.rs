@@ -44,7 +44,7 @@ pub(crate) struct Position {
 impl Position {
     pub(super) fn of(replica: &Replica, peer: &Peer, volume: &PeerVolume) -> Position {
         // Before a resync has begun, the amount changes only by what the guest writes.
-        let has_begun = !volume.replication.is_beginning();
+        let has_begun = is_in_resync(volume) && !volume.replication.is_beginning();
         Position {
             resource: replica.resource.clone(),
             peer: peer.name.clone(),

@@ -46,8 +46,17 @@ pub(crate) struct StuckLink<'a> {
     pub near: HostReplica<'a>,
     pub peer: &'a Peer,
     pub far: Option<HostReplica<'a>>,
-    /// The near disk must be resynced in full, because a reconnect would hide what it lacks.
-    pub lacks_writes: bool,
+    pub remedy: Remedy,
+}
+
+/// What ends a standstill.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    Reconnect,
+    /// A reconnect alone would hide what the near disk lacks.
+    ReconnectAndFullResync,
+    /// The link itself works.
+    FullResync,
 }
 
 /// The standstills between these replicas of one resource.
@@ -61,7 +70,9 @@ pub(crate) fn standstills<'a>(replicas: &[HostReplica<'a>]) -> Vec<Standstill<'a
             for volume in &peer.volumes {
                 let mut lagging_disk = end.replica.lagging_disk(peer, volume);
                 // A disk is rightly Outdated if the peer shows a second Primary, which it misses.
-                if peer.role == Role::Primary && far.is_none_or(|it| it.replica.peer_is_primary()) {
+                if lagging_disk == Some(&Disk::Outdated)
+                    && far.is_none_or(|it| it.replica.peer_is_primary())
+                {
                     lagging_disk = None;
                 }
                 if !is_in_resync(volume) && lagging_disk.is_none() {
@@ -144,19 +155,24 @@ impl<'a> Standstill<'a> {
             _ if self.end.host == host && is_judged => (self.end, self.peer, self.far),
             _ => return None,
         };
-        let behind = behind_after_reconnect(near, peer, far);
-        (behind != Some(Behind::There)).then_some(StuckLink {
+        let remedy = match behind_after_reconnect(near, peer, far) {
+            Some(Behind::There) => return None,
+            Some(Behind::Here) if self.needs_only_a_resync() => Remedy::FullResync,
+            Some(Behind::Here) => Remedy::ReconnectAndFullResync,
+            None => Remedy::Reconnect,
+        };
+        Some(StuckLink {
             near,
             peer,
             far,
-            lacks_writes: behind == Some(Behind::Here),
+            remedy,
         })
     }
 
     /// Whether the link itself works, so that it need not be interrupted.
-    pub(crate) fn needs_only_a_resync(&self) -> bool {
-        let behind = behind_after_reconnect(self.end, self.peer, self.far);
-        self.lagging_disk == Some(&Disk::Outdated) && behind == Some(Behind::Here)
+    fn needs_only_a_resync(&self) -> bool {
+        self.lagging_disk.is_some_and(|it| *it != Disk::Consistent)
+            && behind_after_reconnect(self.end, self.peer, self.far) == Some(Behind::Here)
     }
 
     /// Why the link must not be interrupted while the disk is in use.

@@ -21,6 +21,12 @@ pub(crate) fn behind_after_reconnect(
     peer: &Peer,
     far: Option<HostReplica<'_>>,
 ) -> Option<Behind> {
+    if near.replica.owes_full_resync {
+        return Some(Behind::Here);
+    }
+    if far.is_some_and(|far| far.replica.owes_full_resync) {
+        return Some(Behind::There);
+    }
     // Only the writes of a third host can pass one of two connected disks by.
     if !near.configured.has_three_disks() {
         return None;
@@ -46,12 +52,22 @@ pub(crate) fn needs_generation(replica: &Replica) -> bool {
     replica.peers.len() > 1 && (is_beginning || replica.better_peer().is_some())
 }
 
-/// Whether the Primary's writes pass this disk by, although the two are connected and no resync runs
-/// between them. DRBD forgets that as soon as a link flaps.
+/// Whether the disk here misses writes, which DRBD forgets as soon as a link flaps, or has forgotten.
 pub(crate) fn misses_writes(replica: &Replica) -> bool {
-    let is_at_rest = |peer: &Peer| peer.role == Role::Primary && peer.is_in_sync();
-    let is_outdated = replica.volumes.iter().any(|it| it.disk == Disk::Outdated);
-    is_outdated && replica.peers.len() > 1 && replica.connected_peers().any(is_at_rest)
+    let mut peers = replica.connected_peers();
+    replica.owes_full_resync
+        || (replica.peers.len() > 1 && peers.any(|it| replica.is_passed_over_by(it)))
+}
+
+/// The peers that get none of this Primary's writes. DRBD may call them UpToDate at its demotion.
+pub(crate) fn peers_passed_over(replica: &Replica) -> Vec<&Peer> {
+    let is_only_writer = replica.role == Role::Primary && !replica.peer_is_primary();
+    if !is_only_writer || !replica.is_up_to_date() || replica.peers.len() < 2 {
+        return Vec::new();
+    }
+    let is_left = |it: &PeerVolume| it.disk == Disk::Outdated && it.replication.is_established();
+    let peers = replica.connected_peers();
+    peers.filter(|it| it.volumes.iter().any(is_left)).collect()
 }
 
 /// Then DRBD keeps the marks, and copies those blocks by itself.

@@ -38,9 +38,10 @@ pub(crate) struct HostReplica<'a> {
 pub(crate) enum OutOfSyncCause {
     /// No blocks are marked.
     None,
-    /// The marks remain from a resync. A disk that returns begins a resync from each peer. When the
-    /// first one ends, DRBD cancels the others and keeps their marks. This cause is assumed if a
-    /// third disk agrees with both disks, and no online verify can have made the marks.
+    /// The marks probably remain from a resync. A disk that returns begins a resync from each peer.
+    /// When the first one ends, DRBD cancels the others and keeps their marks. This cause is assumed
+    /// if a third disk agrees with both disks, and no online verify can have made the marks. It is
+    /// no proof of equal data: the writes that a stuck disk has missed are marked in the same way.
     CancelledResync,
     /// Only one disk has marks, so it may have got writes that did not reach the other.
     MissedWrites,
@@ -109,14 +110,14 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
-    /// Whether both disks have the same data despite the marks, so that a guest may move between
-    /// them. A cancelled resync is only the probable cause, and a write may have been missed too.
-    /// That would be marked on one side only, so both sides must have equally many marks.
-    pub(crate) fn is_harmless(&self) -> bool {
-        self.cause == OutOfSyncCause::CancelledResync
-            && !self.generations_differ()
-            && self.source.out_of_sync_kib_with(self.target)
-                == self.target.out_of_sync_kib_with(self.source)
+    /// Makes the disk on which the guest has last run the source, unless the two show a direction.
+    pub(crate) fn with_last_writer(mut self, writer: Option<&HostName>) -> ReplicaMismatch<'a> {
+        let (source, target, cause) = (self.source, self.target, self.cause);
+        let is_open = source.rank_as_source(target, cause) == target.rank_as_source(source, cause);
+        if is_open && writer.is_some_and(|it| it.same_host(target.host)) {
+            (self.source, self.target) = (target, source);
+        }
+        self
     }
 
     /// Whether the disk of `host` may lack writes that the other one has.
@@ -365,9 +366,9 @@ impl<'a> HostReplica<'a> {
         let command = verify::resync_command(self.configured, connection);
         let may_be_cancelled_resync =
             self.out_of_sync_kib_with(other) > 0 && self.third_disk_agrees_with_both(other);
-        if may_be_cancelled_resync {
-            // Such marks are harmless, so it is enough that the operator rules out an online
-            // verify. "Them" are the marked blocks.
+        // Without a Primary, this may be the disk that has missed writes.
+        if may_be_cancelled_resync && (self.is_primary() || self.replica.peer_is_primary()) {
+            // It is enough that the operator rules out an online verify. "Them" are the marked blocks.
             let condition = msg!(
                 "no verify has found them, or the disk of {} is sound",
                 self.host

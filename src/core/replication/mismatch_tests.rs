@@ -111,9 +111,6 @@ fn marks_are_left_over_only_if_no_verify_can_have_made_them() {
     three.towards(0, 1).out_of_sync_kib = Some(64);
     three.towards(1, 0).out_of_sync_kib = Some(64);
     assert_eq!(three.repairs(), ["b>a"]);
-    assert!(three.mismatches()[0].is_harmless());
-    three.towards(1, 0).out_of_sync_kib = Some(68);
-    assert!(!three.mismatches()[0].is_harmless());
     three.files[0].peers[0].has_no_verify_alg = false;
     assert_eq!(three.repairs(), ["b?a"]);
 }

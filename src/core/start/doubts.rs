@@ -1,7 +1,7 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate. The gate refuses a start because of one,
 //! unless the [`StartCause`], which is who or what asks for the start, accepts it.
 
-use crate::core::drbd::links::links;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::lifecycle::configs;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -34,6 +34,8 @@ pub enum DiskDoubt {
     Unanswered(HostName, Message),
     /// The domU has last run on that host, whose replica may differ from the one here.
     Unverified(ResourceName, HostName),
+    /// The domU has last run on that host, and the marks towards it may be writes that were missed.
+    Marked(ResourceName, HostName),
     /// The replica of that host may differ, and no record tells on which the domU has last run.
     UnknownWriter(ResourceName, HostName),
     /// A host that keeps the domU uses a disk that belongs to no other domU of its last list.
@@ -82,6 +84,7 @@ impl DiskDoubt {
             DiskDoubt::Unverified(_, writer) => {
                 vec![Advice::start_if_wanted(domu).on(writer), if_sound]
             }
+            DiskDoubt::Marked(..) => vec![Advice::recover(domu)],
             DiskDoubt::UnknownWriter(..) => vec![if_sound],
             DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
             DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
@@ -125,6 +128,11 @@ impl DiskDoubt {
                 name,
                 host
             ),
+            DiskDoubt::Marked(name, host) => msg!(
+                "DRBD {} has blocks marked as out of sync with {}, where it last ran",
+                name,
+                host
+            ),
             DiskDoubt::UnlistedDisk(host, name) => msg!(
                 "{} is using DRBD {}, and may be running it on that disk",
                 host,
@@ -160,13 +168,18 @@ impl DiskDoubt {
         let name = here.replica.resource.clone();
         let may_differ_from = |host: &HostName| {
             here.configured.peer_on(host).is_some_and(|peer| {
-                // Without a `verify-alg`, marks are left from a resync.
                 is_owed
                     || (!peer.has_no_verify_alg && marked.iter().any(|link| link.leads_to(host)))
             })
         };
         if let Some(writer) = last_writer() {
-            return may_differ_from(&writer).then_some(DiskDoubt::Unverified(name, writer));
+            if may_differ_from(&writer) {
+                return Some(DiskDoubt::Unverified(name, writer));
+            }
+            let is_to_writer = |it: &DrbdLink<'_>| it.is_connected() && it.leads_to(&writer);
+            let may_have_missed =
+                here.configured.has_three_disks() && marked.iter().any(is_to_writer);
+            return may_have_missed.then_some(DiskDoubt::Marked(name, writer));
         }
         // The marks for an absent host are the writes that it has missed.
         let mut links = here.links();
@@ -259,6 +272,8 @@ impl DiskDoubt {
             DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
                 cause != StartCause::Operator && !cause.is_automatic()
             }
+            // A connect clears the marks of missed writes, so those after a boot are from a resync.
+            DiskDoubt::Marked(..) => !matches!(cause, StartCause::Operator | StartCause::Cluster),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.

@@ -11,6 +11,7 @@ use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;
 use crate::host::store::autostart_files::try_boot_state;
 use crate::host::store::growing_disks;
+use crate::host::store::owed_resyncs;
 use crate::system::{CallError, Output, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -148,10 +149,14 @@ impl DrbdState {
     }
 
     fn replicas_in_kernel(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
-        match self.major_version {
-            Some(version) => drbd::replicas(system, version, &self.conf.resources),
-            None => Ok(vec![]),
+        let Some(version) = self.major_version else {
+            return Ok(vec![]);
+        };
+        let mut replicas = drbd::replicas(system, version, &self.conf.resources)?;
+        if version == DrbdVersion::V9 {
+            owed_resyncs::apply(system, &mut replicas);
         }
+        Ok(replicas)
     }
 
     /// A resource with the options in force; `None` if drbd.conf does not have it. Its `options`

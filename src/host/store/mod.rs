@@ -26,6 +26,7 @@ pub(crate) mod last_probes;
 pub(crate) mod maintenance;
 pub(crate) mod migrate_tab;
 pub(crate) mod notifier;
+pub(crate) mod owed_resyncs;
 pub(crate) mod parsed_configs;
 pub(crate) mod power_tab;
 pub(crate) mod record;

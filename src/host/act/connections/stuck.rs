@@ -6,7 +6,8 @@
 use super::{reconnect, wait_until, with_retries};
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Peer, Replica};
-use crate::core::fleet::{Standstill, is_resyncing, may_have_standstill, standstills};
+use crate::core::fleet::{Remedy, Standstill, is_resyncing, may_have_standstill, standstills};
+use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::forgotten_writes::misses_writes;
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::storage::all_resources_of;
@@ -17,7 +18,7 @@ use crate::drbd::{PeerConnection, invalidate};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostState, drbd_state};
 use crate::host::peers::Peers;
-use crate::host::store::{domu_lists, resyncs};
+use crate::host::store::{domu_lists, owed_resyncs, resyncs};
 use crate::msg;
 use crate::system::{SleepEnd, System, To};
 use std::time::Duration;
@@ -31,8 +32,6 @@ pub(crate) struct StuckResyncs {
     pub has_reconnected: bool,
     /// One could not be ended. That was printed, with advice.
     pub is_any_left: bool,
-    /// A disk here needs a full resync, which could not be begun. DRBD may call it UpToDate.
-    pub may_lack_writes: bool,
 }
 
 /// Ends the stuck resyncs of the disks in the domU's config.
@@ -50,9 +49,7 @@ pub(crate) fn end_of_batch(
 ) -> StuckResyncs {
     let with_suspects = |domu: &DomuName| (domu.clone(), suspects_of(context, here, domu));
     let wanted = Vec::from_iter(domus.iter().map(with_suspects));
-    watch(context, &here.host, &wanted, |it| {
-        it.link_to_reconnect(&here.host).is_some()
-    })
+    watch_own_links(context, &here.host, &wanted)
 }
 
 /// For the timer: ends those that keep a running guest's writes from a disk here.
@@ -71,9 +68,15 @@ pub(crate) fn end_where_writes_are_missed(context: Context<'_>, here: &HostState
             wanted.push((domu.clone(), names));
         }
     }
-    watch(context, &here.host, &wanted, |it| {
-        it.link_to_reconnect(&here.host).is_some()
-    });
+    watch_own_links(context, &here.host, &wanted);
+}
+
+fn watch_own_links(
+    context: Context<'_>,
+    us: &HostName,
+    wanted: &[(DomuName, Vec<ResourceName>)],
+) -> StuckResyncs {
+    watch(context, us, wanted, |it| it.link_to_reconnect(us).is_some())
 }
 
 fn suspects_of(context: Context<'_>, here: &HostState, domu: &DomuName) -> Vec<ResourceName> {
@@ -198,52 +201,49 @@ fn end_one(
         .link_to_reconnect(us)
         .ok_or_else(|| stuck.note(domu))?;
     let with_see = |why| Note::new(why, [Advice::See("dmesg | grep drbd".to_string())]);
-    let text = if link.lacks_writes {
-        msg!(
+    let text = match link.remedy {
+        Remedy::Reconnect => msg!("{}: {}; reconnecting ...", domu, stuck.message()),
+        _ => msg!(
             "{}: {}; resyncing the whole disk here ...",
             domu,
             stuck.message()
-        )
-    } else {
-        msg!("{}: {}; reconnecting ...", domu, stuck.message())
+        ),
     };
     system.log(&text.english());
     context.warn_asker(text);
     result.has_reconnected = true;
 
-    // DRBD keeps the marks for an Inconsistent disk, and trusts it only after a resync. So once it
-    // is invalidated, whatever interrupts the rest does no harm.
-    let mut needs_invalidating = link.lacks_writes;
-    let mut ended = Ok(());
-    if !stuck.needs_only_a_resync() {
+    // DRBD keeps the marks for an Inconsistent disk, and trusts it only after a resync. Until it is
+    // invalidated, the note stands in for that. So whatever interrupts this does no harm.
+    let mut is_owed = link.remedy != Remedy::Reconnect;
+    if is_owed {
+        owed_resyncs::note(system, name).map_err(|why| Note::new(why, None))?;
+    }
+    if link.remedy != Remedy::FullResync {
         let while_apart = || {
-            needs_invalidating = needs_invalidating && invalidate(system, name).is_err();
+            if is_owed && invalidate(system, name).is_ok() {
+                owed_resyncs::forget(system, name);
+                is_owed = false;
+            }
         };
-        ended = reconnect(system, name, &link.peer.name, link.far, while_apart)
-            .and_then(|()| await_connection(system, drbd, name, link.peer));
+        reconnect(system, name, &link.peer.name, link.far, while_apart)
+            .and_then(|()| await_connection(system, drbd, name, link.peer))
+            .map_err(with_see)?;
     }
-    if !needs_invalidating {
-        return ended.map_err(with_see);
+    if is_owed {
+        let connection = PeerConnection {
+            configured: link.near.configured,
+            peer: link.peer,
+        };
+        with_retries(system, || connection.invalidate(system)).map_err(|why| {
+            let mut note = with_see(msg!("DRBD {} on {} may lack writes: {}", name, us, why));
+            note.advice.push(recover_afterwards(domu));
+            note
+        })?;
+        owed_resyncs::forget(system, name);
+        await_connection(system, drbd, name, link.peer).map_err(with_see)?;
     }
-
-    let connection = PeerConnection {
-        configured: link.near.configured,
-        peer: link.peer,
-    };
-    let from_peer = || connection.invalidate(system);
-    let Err(why) = ended.and_then(|()| Ok(with_retries(system, from_peer)?)) else {
-        return Ok(());
-    };
-    result.may_lack_writes = true;
-    let mut note = with_see(msg!("DRBD {} on {} may lack writes: {}", name, us, why));
-    let operand = link
-        .near
-        .configured
-        .resource_and_host_operand(&link.peer.name);
-    let command = format!("drbdadm invalidate {operand}");
-    note.advice
-        .push(Advice::If(msg!("that is resolved"), command));
-    Err(note)
+    Ok(())
 }
 
 /// Gives DRBD some time for the resync, too.

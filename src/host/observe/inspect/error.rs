@@ -19,8 +19,6 @@ pub enum InspectError {
     FaultyFile(Note),
     /// The state file could not be written, and is unchanged.
     StateFileUnwritable(String),
-    /// What DRBD shows of a disk cannot be trusted.
-    DiskMayLackWrites,
 }
 
 impl InspectError {
@@ -48,9 +46,6 @@ impl InspectError {
             }
             InspectError::StateFileUnwritable(why) => {
                 msg!("cannot write {}: {}", status_file::PATH, why).into()
-            }
-            InspectError::DiskMayLackWrites => {
-                msg!("Start nothing on that disk until it has been resynced.").into()
             }
         }
     }

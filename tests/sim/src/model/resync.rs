@@ -37,14 +37,17 @@ impl Fleet {
         self.begin_sync(resource, source, target);
     }
 
-    /// `drbdadm invalidate-remote`. A Primary of DRBD 9 also begins a generation, because it loses
-    /// a good disk.
+    /// `drbdadm invalidate-remote`. A Primary of DRBD 9 also begins a generation if it loses a good
+    /// disk.
     pub fn invalidate_peer(&mut self, host: &str, resource: &str, peer: &str) {
+        let was_outdated = self
+            .replica(peer, resource)
+            .is_some_and(|it| it.disks.contains(&Disk::Outdated));
         self.begin_sync(resource, host, peer);
         let is_primary = self
             .replica(host, resource)
             .is_some_and(|it| it.role == Role::Primary);
-        if is_primary && self.is_v9(host) {
+        if is_primary && self.is_v9(host) && !was_outdated {
             self.begin_generation(host, resource);
         }
     }

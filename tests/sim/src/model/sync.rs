@@ -137,6 +137,13 @@ impl Fleet {
             return false;
         }
         let mut absent = self.absent_disks(host, resource);
+        // An Outdated disk is told which blocks it misses (`drbd_should_send_out_of_sync`).
+        for peer in &distrusted {
+            let replica = self.replica_mut(peer, resource).expect("a peer");
+            if replica.disks.contains(&Disk::Outdated) {
+                replica.peers.get_mut(host).expect("a peer").differing += 4;
+            }
+        }
         absent.extend(distrusted);
         let writer = self.replica_mut(host, resource).expect("a replica");
         let number = writer.issued;

@@ -46,8 +46,6 @@ pub(super) fn mismatch_problem(
     let name = &on_source.replica.resource;
     // Comparing the generations and marks of both hosts also tells the cause, so that comes first.
     match target.and_then(|target| mismatch_of(name, source, target)) {
-        // The marks are probably left over from a cancelled resync, and the data is the same.
-        Some(mismatch) if mismatch.is_harmless() => None,
         Some(mismatch) => Some((mismatch.message(), mismatch.advice(&source.domu))),
         // The comparison has found nothing or was not possible. The source's marks are a problem
         // all the same.
@@ -156,7 +154,6 @@ pub(crate) fn objections_of_thirds(
         }
         // Writes that the third host has missed do not matter: only the target needs all of them.
         if let Some(mismatch) = mismatch_of(name, third, target)
-            && !mismatch.is_harmless()
             && !mismatch.has_missed_writes_on(&third.host)
         {
             objections.push(Objection::new(
