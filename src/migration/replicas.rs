@@ -169,15 +169,50 @@ fn try_repair(
             let exit = report_uncompared(context, &on_all_hosts);
             return Ok(exit.combined_with(report_mismatches(context, &here, &mismatches)));
         };
-        let resync = Resync::of(mismatch);
-        resync.begin(&mut session).map_err(|why| {
-            failed(msg!("{}: {}\n  {}", here.domu, mismatch.message(), why))
-                .with_advice(recover_afterwards(&here.domu))
-        })?;
+        let resync = begin_repair(&mut session, &here.domu, mismatch)?;
         drop(session);
         wait_for_resync(context, &here, &resync.resource, deadline)?;
         begun.push(resync);
     }
+}
+
+/// Resyncs the blocks that are marked towards the target of a migration, because they may be writes
+/// that it has missed. Returns whether there were any.
+pub(super) fn resync_marked_blocks(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> CommandResult<bool> {
+    if here.hosts_to_compare_with().is_empty() {
+        return Ok(false);
+    }
+    let deadline = session.context.system.clock() + LONGEST_RESYNC;
+    let mut mismatches = Domu::from_snapshots(here, std::slice::from_ref(target)).mismatches();
+    mismatches.retain(|it| {
+        // On a shared resource, the disk there is in use already.
+        let is_idle_target = *it.target.host == target.host && !it.target.is_primary();
+        it.is_left_to_migration() && is_idle_target
+    });
+    for mismatch in &mismatches {
+        let text = msg!("{}: {}", here.domu, mismatch.message());
+        session.context.warn_asker(text);
+        let resync = begin_repair(session, &here.domu, mismatch)?;
+        wait_for_resync(session.context, here, &resync.resource, deadline)?;
+    }
+    Ok(!mismatches.is_empty())
+}
+
+fn begin_repair(
+    session: &mut Session<'_>,
+    domu: &DomuName,
+    mismatch: &ReplicaMismatch<'_>,
+) -> CommandResult<Resync> {
+    let resync = Resync::of(mismatch);
+    resync.begin(session).map_err(|why| {
+        failed(msg!("{}: {}\n  {}", domu, mismatch.message(), why))
+            .with_advice(recover_afterwards(domu))
+    })?;
+    Ok(resync)
 }
 
 /// The first mismatch that a resync may repair, and for which one has not been tried too often.

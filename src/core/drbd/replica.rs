@@ -207,6 +207,10 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
     }
 
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.volumes.iter().any(|v| v.disk == Disk::Outdated)
+    }
+
     /// Whether the metadata shows no generation that the two disks have in common, as when one was made
     /// anew and written to. An empty bitmap then proves nothing.
     pub(crate) fn is_unrelated_to(&self, other: &Replica) -> bool {
@@ -284,8 +288,7 @@ impl Replica {
 
     /// Whether `peer` is a Primary that gives the disk here none of its writes, and no resync either.
     pub(crate) fn is_passed_over_by(&self, peer: &Peer) -> bool {
-        let is_outdated = self.volumes.iter().any(|it| it.disk == Disk::Outdated);
-        is_outdated && peer.role == Role::Primary && peer.is_in_sync()
+        self.is_outdated() && peer.role == Role::Primary && peer.is_in_sync()
     }
 
     /// A connected peer whose disk may have the newest data, while the one here is Outdated.

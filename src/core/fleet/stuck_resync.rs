@@ -1,4 +1,4 @@
-//! Recognises a resync that DRBD has left stuck, and decides whether a reconnect may end it.
+//! Recognises a resync that DRBD has left stuck, and decides which host may end it, and how.
 //!
 //! By a race, one end of a link can wait for a message that the other will never send. One look
 //! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
@@ -57,6 +57,8 @@ pub(crate) enum Remedy {
     ReconnectAndFullResync,
     /// The link itself works.
     FullResync,
+    /// The far disk waits for the near one's bitmap, and gets it with a resync of the marked blocks.
+    ResyncToPeer,
 }
 
 /// The standstills between these replicas of one resource.
@@ -144,10 +146,7 @@ impl<'a> Standstill<'a> {
     }
 
     /// The link as `host` shows it, if that host may end the standstill.
-    pub(crate) fn link_to_reconnect(&self, host: &HostName) -> Option<StuckLink<'a>> {
-        if self.obstacle().is_some() {
-            return None;
-        }
+    pub(crate) fn link_to_end(&self, host: &HostName) -> Option<StuckLink<'a>> {
         // Only its own host can tell whether a Primary can do without the link.
         let is_judged = self.far.is_some() || self.peer.role == Role::Secondary;
         let (near, peer, far) = match self.far {
@@ -156,8 +155,10 @@ impl<'a> Standstill<'a> {
             _ => return None,
         };
         let remedy = match behind_after_reconnect(near, peer, far) {
-            Some(Behind::There) => return None,
+            Some(Behind::There) if self.waits_for_bitmap_of(near, peer) => Remedy::ResyncToPeer,
+            Some(Behind::There | Behind::Unknown) => return None,
             Some(Behind::Here) if self.needs_only_a_resync() => Remedy::FullResync,
+            _ if self.obstacle().is_some() => return None,
             Some(Behind::Here) => Remedy::ReconnectAndFullResync,
             None => Remedy::Reconnect,
         };
@@ -169,6 +170,13 @@ impl<'a> Standstill<'a> {
         })
     }
 
+    /// Whether `source` has good data, and knows nothing of the resync that its `peer` waits for.
+    fn waits_for_bitmap_of(&self, source: HostReplica<'_>, peer: &Peer) -> bool {
+        self.volume.replication == Replication::BitMapTarget
+            && source.replica.is_up_to_date()
+            && !peer.volumes.iter().any(is_in_resync)
+    }
+
     /// Whether the link itself works, so that it need not be interrupted.
     fn needs_only_a_resync(&self) -> bool {
         self.lagging_disk.is_some_and(|it| *it != Disk::Consistent)
@@ -177,9 +185,6 @@ impl<'a> Standstill<'a> {
 
     /// Why the link must not be interrupted while the disk is in use.
     fn obstacle(&self) -> Option<Message> {
-        if self.needs_only_a_resync() {
-            return None;
-        }
         for end in [Some(self.end), self.far].into_iter().flatten() {
             let replica = end.replica;
             let is_primary = replica.role == Role::Primary;
@@ -222,20 +227,33 @@ impl<'a> Standstill<'a> {
 
     /// The message, and how to end it. `domu` is a guest on the resource.
     pub(crate) fn note(&self, domu: &DomuName) -> Note {
-        if let Some(why) = self.obstacle() {
-            let what = msg!("{}, and cannot be reconnected: {}", self.message(), why);
-            let advice = msg!(
-                "Shut down what uses {}, then run on {}: {}",
-                self.end.replica.resource,
-                self.end.host,
-                OwnCommand::Recover(domu)
+        if behind_after_reconnect(self.end, self.peer, self.far) == Some(Behind::Unknown) {
+            let what = msg!(
+                "{}, and a reconnect could overwrite the better disk",
+                self.message()
             );
+            let advice =
+                msg!("Bring back the host with the newest data, or fail over with old data.");
             return Note::new(what, [Advice::Do(advice)]);
         }
+        let remedy_on = |host: &HostName| Some(self.link_to_end(host)?.remedy);
         let link = self.link();
-        let host = match self.link_to_reconnect(self.end.host) {
-            Some(_) => self.end.host,
-            None => link.host().unwrap_or(self.end.host),
+        let other = link.host().unwrap_or(self.end.host);
+        let host = match (remedy_on(self.end.host), remedy_on(other), self.obstacle()) {
+            // That copies the least.
+            (_, Some(Remedy::ResyncToPeer), _) => other,
+            (Some(_), ..) => self.end.host,
+            (None, _, None) => other,
+            (None, _, Some(why)) => {
+                let what = msg!("{}, and cannot be reconnected: {}", self.message(), why);
+                let advice = msg!(
+                    "Shut down what uses {}, then run on {}: {}",
+                    self.end.replica.resource,
+                    self.end.host,
+                    OwnCommand::Recover(domu)
+                );
+                return Note::new(what, [Advice::Do(advice)]);
+            }
         };
         Note::new(self.message(), [Advice::recover(domu).on(host)])
     }
@@ -263,7 +281,9 @@ impl<'a> Domu<'a> {
             let seconds = still_for.and_then(|it| it.get(&found.peer.name));
             let has_lasted =
                 seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it)));
-            if has_lasted || found.lagging_disk.is_some() {
+            let replica = found.end.replica;
+            let is_passed_over = replica.peers.iter().any(|it| replica.is_passed_over_by(it));
+            if has_lasted || found.lagging_disk.is_some() || (found.is_disputed && is_passed_over) {
                 let problem = Problem::ResyncStuck {
                     note: found.note(&self.name),
                     holds_back_io: on.running_domain().is_some()

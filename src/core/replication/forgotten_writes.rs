@@ -2,16 +2,21 @@
 //!
 //! DRBD 9 gives an Outdated disk no writes, but it may give it the Primary's new generation. The
 //! other hosts mark what that disk misses. When two disks of one generation connect, DRBD clears
-//! those marks and copies nothing. So that disk is invalidated first, which only its host can do.
+//! those marks and copies nothing. So that disk is invalidated first, which only its host can do,
+//! or it gets the marked blocks without a reconnect.
 
 use super::mismatch::HostReplica;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Role};
+use crate::core::words::names::ResourceName;
 
 /// The end of a link whose disk lacks writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Behind {
     Here,
     There,
+    /// Neither disk is good, and DRBD may take the worse one for newer. An `invalidate` would leave
+    /// both Inconsistent.
+    Unknown,
 }
 
 /// Which end would lack writes if the link to `peer` were only reconnected. `far` is what that
@@ -21,15 +26,19 @@ pub(crate) fn behind_after_reconnect(
     peer: &Peer,
     far: Option<HostReplica<'_>>,
 ) -> Option<Behind> {
-    if near.replica.owes_full_resync {
-        return Some(Behind::Here);
-    }
-    if far.is_some_and(|far| far.replica.owes_full_resync) {
-        return Some(Behind::There);
-    }
     // Only the writes of a third host can pass one of two connected disks by.
     if !near.configured.has_three_disks() {
         return None;
+    }
+    let far_replica = far.map(|it| it.replica);
+    if has_no_safe_source(near.replica, far_replica) {
+        return Some(Behind::Unknown);
+    }
+    if has_hidden_gaps(near.replica, far_replica) {
+        return Some(Behind::Here);
+    }
+    if far_replica.is_some_and(|it| has_hidden_gaps(it, Some(near.replica))) {
+        return Some(Behind::There);
     }
     if far.is_some_and(|far| have_other_generations(near.replica, far.replica)) {
         return None;
@@ -49,14 +58,48 @@ pub(crate) fn behind_after_reconnect(
 pub(crate) fn needs_generation(replica: &Replica) -> bool {
     let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
     let is_beginning = volumes.any(|it| it.replication.is_beginning());
-    replica.peers.len() > 1 && (is_beginning || replica.better_peer().is_some())
+    let may_be_far_end = replica.is_outdated() && replica.has_connected_peer();
+    replica.peers.len() > 1 && (is_beginning || may_be_far_end)
 }
 
 /// Whether the disk here misses writes, which DRBD forgets as soon as a link flaps, or has forgotten.
 pub(crate) fn misses_writes(replica: &Replica) -> bool {
-    let mut peers = replica.connected_peers();
     replica.owes_full_resync
-        || (replica.peers.len() > 1 && peers.any(|it| replica.is_passed_over_by(it)))
+        || (replica.is_outdated() && replica.peers.len() > 1 && replica.peer_is_primary())
+}
+
+/// Whether no good disk is in reach, and the generations do not prove which of these is better.
+fn has_no_safe_source(one: &Replica, other: Option<&Replica>) -> bool {
+    let has_no_good_disk = |replica: &Replica| {
+        let mut old = replica
+            .volumes
+            .iter()
+            .filter(|it| it.disk != Disk::UpToDate);
+        old.any(|it| !replica.is_up_to_date_on_peer(it.number))
+    };
+    let is_in_doubt_beside = |other: &Replica| {
+        let is_ordered = one.is_idle_and_older_than(other) || other.is_idle_and_older_than(one);
+        has_no_good_disk(other) && have_other_generations(one, other) && !is_ordered
+    };
+    has_no_good_disk(one) && (one.owes_full_resync || other.is_some_and(is_in_doubt_beside))
+}
+
+/// Whether a disk lacks writes, and DRBD may not know that it is behind `other`. It takes the
+/// Primary's generations without the data, so it even looks newer than one that has lost the Primary.
+fn has_hidden_gaps(replica: &Replica, other: Option<&Replica>) -> bool {
+    let mut peers = replica.connected_peers();
+    let is_passed_over = peers.any(|it| replica.is_passed_over_by(it));
+    let is_known_older = other.is_some_and(|it| replica.is_idle_and_older_than(it));
+    replica.owes_full_resync || (is_passed_over && !is_known_older)
+}
+
+/// The empty files that tell of [`Replica::owes_full_resync`]. The second one is for when the first
+/// cannot be written.
+pub(crate) fn owed_resync_paths(name: &ResourceName) -> [String; 2] {
+    [
+        format!("/var/lib/xen-migrate/owed-resync-{name}"),
+        format!("/run/xen-migrate/owed-resync-{name}"),
+    ]
 }
 
 /// The peers that get none of this Primary's writes. DRBD may call them UpToDate at its demotion.

@@ -59,8 +59,7 @@ pub(crate) struct ReplicaMismatch<'a> {
     pub cause: OutOfSyncCause,
 }
 
-/// The disagreements between these replicas of one resource. Those with a Primary come first,
-/// because repairing them may end the others.
+/// The disagreements between these replicas of one resource, in the order of their repair.
 pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>> {
     let mut found = Vec::new();
     for (n, one) in replicas.iter().enumerate() {
@@ -68,7 +67,19 @@ pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMi
             found.extend(ReplicaMismatch::between(*one, *other));
         }
     }
-    found.sort_by_key(|mismatch| !mismatch.source.is_primary());
+    // A disk that is behind a third one is no source. That shows only until it has been repaired,
+    // so its other mismatches come first. Then come those with a Primary, which may end the rest.
+    let directed = found.iter().filter(|it| it.has_direction());
+    let behind = Vec::from_iter(directed.map(|it| it.target.host));
+    for mismatch in found.iter_mut().filter(|it| !it.has_direction()) {
+        if behind.contains(&mismatch.source.host) {
+            std::mem::swap(&mut mismatch.source, &mut mismatch.target);
+        }
+    }
+    found.sort_by_key(|it| {
+        let rests_on_another = !it.has_direction() && behind.contains(&it.target.host);
+        (!rests_on_another, !it.source.is_primary())
+    });
     found
 }
 
@@ -110,14 +121,26 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
+    /// Whether the two disks themselves show which one is the source.
+    fn has_direction(&self) -> bool {
+        let (source, target, cause) = (self.source, self.target, self.cause);
+        source.rank_as_source(target, cause) != target.rank_as_source(source, cause)
+    }
+
     /// Makes the disk on which the guest has last run the source, unless the two show a direction.
     pub(crate) fn with_last_writer(mut self, writer: Option<&HostName>) -> ReplicaMismatch<'a> {
-        let (source, target, cause) = (self.source, self.target, self.cause);
-        let is_open = source.rank_as_source(target, cause) == target.rank_as_source(source, cause);
-        if is_open && writer.is_some_and(|it| it.same_host(target.host)) {
-            (self.source, self.target) = (target, source);
+        if !self.has_direction() && writer.is_some_and(|it| it.same_host(self.target.host)) {
+            std::mem::swap(&mut self.source, &mut self.target);
         }
         self
+    }
+
+    /// Whether it is only marks, and the disk in use is known to be right. A migration needs no
+    /// `recover` then, because it resyncs them itself.
+    pub(crate) fn is_left_to_migration(&self) -> bool {
+        self.cause == OutOfSyncCause::CancelledResync
+            && !self.generations_differ()
+            && self.source.is_primary()
     }
 
     /// Whether the disk of `host` may lack writes that the other one has.
@@ -276,7 +299,7 @@ impl<'a> HostReplica<'a> {
         self.replica.data_generation.as_ref()
     }
 
-    fn is_primary(self) -> bool {
+    pub(crate) fn is_primary(self) -> bool {
         self.replica.role == Role::Primary
     }
 

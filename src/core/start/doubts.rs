@@ -155,7 +155,7 @@ impl DiskDoubt {
         here: &ResourceSnapshot,
         is_owed: bool,
         last_writer: impl FnOnce() -> Option<HostName>,
-    ) -> Option<DiskDoubt> {
+    ) -> Vec<DiskDoubt> {
         let mut marked = here.links();
         marked.retain(|link| {
             link.peer.is_some_and(|it| {
@@ -163,7 +163,7 @@ impl DiskDoubt {
             })
         });
         if !is_owed && marked.is_empty() {
-            return None;
+            return Vec::new();
         }
         let name = here.replica.resource.clone();
         let may_differ_from = |host: &HostName| {
@@ -173,13 +173,15 @@ impl DiskDoubt {
             })
         };
         if let Some(writer) = last_writer() {
+            let mut doubts = Vec::new();
             if may_differ_from(&writer) {
-                return Some(DiskDoubt::Unverified(name, writer));
+                doubts.push(DiskDoubt::Unverified(name.clone(), writer.clone()));
             }
             let is_to_writer = |it: &DrbdLink<'_>| it.is_connected() && it.leads_to(&writer);
-            let may_have_missed =
-                here.configured.has_three_disks() && marked.iter().any(is_to_writer);
-            return may_have_missed.then_some(DiskDoubt::Marked(name, writer));
+            if here.configured.has_three_disks() && marked.iter().any(is_to_writer) {
+                doubts.push(DiskDoubt::Marked(name, writer));
+            }
+            return doubts;
         }
         // The marks for an absent host are the writes that it has missed.
         let mut links = here.links();
@@ -187,8 +189,8 @@ impl DiskDoubt {
         let other = links
             .into_iter()
             .flat_map(|link| link.hosts)
-            .find(may_differ_from)?;
-        Some(DiskDoubt::UnknownWriter(name, other))
+            .find(may_differ_from);
+        Vec::from_iter(other.map(|host| DiskDoubt::UnknownWriter(name, host)))
     }
 
     /// The doubt about a config with `resources`, if `host` has not answered. DRBD would allow the

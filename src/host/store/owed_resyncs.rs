@@ -2,26 +2,22 @@
 //! disconnect or connect can make DRBD call it UpToDate.
 
 use crate::core::drbd::{Disk, Replica, Role};
+use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::act::services::{delete, exists, write};
 use crate::system::System;
 
-/// The note is an empty file. The second place is for when the first cannot be written.
-fn paths(name: &ResourceName) -> [String; 2] {
-    [
-        format!("/var/lib/xen-migrate/owed-resync-{name}"),
-        format!("/run/xen-migrate/owed-resync-{name}"),
-    ]
-}
-
 pub(crate) fn note(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
-    let [lasting, spare] = paths(name);
+    let [lasting, spare] = owed_resync_paths(name);
     write(system, &lasting, b"").or_else(|_| write(system, &spare, b""))
 }
 
 pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
-    for path in paths(name).iter().filter(|it| exists(system, it)) {
+    for path in owed_resync_paths(name)
+        .iter()
+        .filter(|it| exists(system, it))
+    {
         system.log_error(delete(system, path));
     }
 }
@@ -30,7 +26,10 @@ pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
 /// ends when DRBD shows that itself, or if a person has promoted the disk.
 pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
     for replica in replicas.iter_mut().filter(|it| it.is_up()) {
-        if !paths(&replica.resource).iter().any(|it| exists(system, it)) {
+        if !owed_resync_paths(&replica.resource)
+            .iter()
+            .any(|it| exists(system, it))
+        {
             continue;
         }
         let is_invalidated = replica

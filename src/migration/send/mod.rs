@@ -95,6 +95,12 @@ pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots>
     {
         (here, there) = session.inspect_both()?;
     }
+    if !session.context.migrate_flags.dry_run
+        && let Some(Ok(target)) = &there
+        && replicas::resync_marked_blocks(session, &here, target)?
+    {
+        (here, there) = session.inspect_both()?;
+    }
     let config_resources = here.resources_with_those_of_config();
     // A cold move starts the domU from its config, so the target has to show the resources of that
     // too, even those that the guest does not use at the moment.

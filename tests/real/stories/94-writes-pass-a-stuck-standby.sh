@@ -11,3 +11,11 @@ gives 0 'resyncing the whole disk here'
 put_in_order a
 each runs_only_on a
 each writes_are_on a b c
+
+# The other end needs no reconnect.
+leave_b_stuck
+on c 'xen-migrate recover web && xen-migrate recover mail'
+out=${out//$'\n'/ }
+gives 0 'restarting it'
+drbd_settles
+each writes_are_on a b c

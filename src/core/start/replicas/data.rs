@@ -6,6 +6,7 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::objection_to_uncompared_disk;
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
+use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, shared};
@@ -36,6 +37,17 @@ pub(super) fn check_current(
 
 /// Refuses if a volume here is Diskless, Failed or Inconsistent. Old data passes this check.
 pub(in crate::core::start) fn check_usable(replica: &Replica) -> Result<(), Note> {
+    if replica.owes_full_resync {
+        let name = &replica.resource;
+        let what = msg!(
+            "DRBD {} lacks writes here, and its resync has not begun",
+            name
+        );
+        let remove = format!("rm -f {}", owed_resync_paths(name).join(" "));
+        let last_resort = Advice::If(msg!("no better disk is left"), remove);
+        let advice = replica.reaches_no_usable_disk().then_some(last_resort);
+        return Err(Note::new(what, advice));
+    }
     let Some(volume) = replica
         .volumes
         .iter()

@@ -1,4 +1,4 @@
-//! Ends the resyncs that DRBD has left stuck, by a reconnect. `core/fleet/stuck_resync.rs` decides.
+//! Ends the resyncs that DRBD has left stuck. `core/fleet/stuck_resync.rs` decides.
 //!
 //! Every command that waits for a resync calls this. It goes only by what it has watched itself,
 //! because two looks that are far apart may have met the beginnings of two healthy resyncs.
@@ -28,7 +28,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(3);
 /// What has come of the stuck resyncs.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct StuckResyncs {
-    /// A link was interrupted, so what the caller has read of DRBD is out of date.
+    /// A link was interrupted or resynced, so what the caller has read of DRBD is out of date.
     pub has_reconnected: bool,
     /// One could not be ended. That was printed, with advice.
     pub is_any_left: bool,
@@ -40,7 +40,7 @@ pub(crate) fn end_of_domu(context: Context<'_>, here: &HostState, domu: &DomuNam
     end_of_resources(context, &here.host, domu, suspects)
 }
 
-/// Like [`end_of_domu`], but for all at once. What this host cannot reconnect is not watched,
+/// Like [`end_of_domu`], but for all at once. What this host cannot end is not watched,
 /// because the healthy domUs would wait for that.
 pub(crate) fn end_of_batch(
     context: Context<'_>,
@@ -76,7 +76,7 @@ fn watch_own_links(
     us: &HostName,
     wanted: &[(DomuName, Vec<ResourceName>)],
 ) -> StuckResyncs {
-    watch(context, us, wanted, |it| it.link_to_reconnect(us).is_some())
+    watch(context, us, wanted, |it| it.link_to_end(us).is_some())
 }
 
 fn suspects_of(context: Context<'_>, here: &HostState, domu: &DomuName) -> Vec<ResourceName> {
@@ -197,13 +197,12 @@ fn end_one(
     result: &mut StuckResyncs,
 ) -> Result<(), Note> {
     let (system, name) = (context.system, stuck.resource());
-    let link = stuck
-        .link_to_reconnect(us)
-        .ok_or_else(|| stuck.note(domu))?;
+    let link = stuck.link_to_end(us).ok_or_else(|| stuck.note(domu))?;
     let with_see = |why| Note::new(why, [Advice::See("dmesg | grep drbd".to_string())]);
     let text = match link.remedy {
         Remedy::Reconnect => msg!("{}: {}; reconnecting ...", domu, stuck.message()),
-        _ => msg!(
+        Remedy::ResyncToPeer => msg!("{}: {}; restarting it ...", domu, stuck.message()),
+        Remedy::FullResync | Remedy::ReconnectAndFullResync => msg!(
             "{}: {}; resyncing the whole disk here ...",
             domu,
             stuck.message()
@@ -212,6 +211,15 @@ fn end_one(
     system.log(&text.english());
     context.warn_asker(text);
     result.has_reconnected = true;
+
+    let connection = PeerConnection {
+        configured: link.near.configured,
+        peer: link.peer,
+    };
+    if link.remedy == Remedy::ResyncToPeer {
+        with_retries(system, || connection.resync(system)).map_err(|why| with_see(why.into()))?;
+        return await_connection(system, drbd, name, link.peer).map_err(with_see);
+    }
 
     // DRBD keeps the marks for an Inconsistent disk, and trusts it only after a resync. Until it is
     // invalidated, the note stands in for that. So whatever interrupts this does no harm.
@@ -231,10 +239,6 @@ fn end_one(
             .map_err(with_see)?;
     }
     if is_owed {
-        let connection = PeerConnection {
-            configured: link.near.configured,
-            peer: link.peer,
-        };
         with_retries(system, || connection.invalidate(system)).map_err(|why| {
             let mut note = with_see(msg!("DRBD {} on {} may lack writes: {}", name, us, why));
             note.advice.push(recover_afterwards(domu));

@@ -187,6 +187,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("the disk is in order", only_a_person),
     ("the disk is good", only_a_person),
     ("the disk here is sound", only_a_person),
+    ("no better disk is left", only_a_person),
     ("their logical volumes are gone", only_a_person),
     ("it is on DRBD NAME", only_a_person),
     (

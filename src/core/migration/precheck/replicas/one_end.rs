@@ -11,6 +11,7 @@ use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
@@ -141,7 +142,15 @@ fn connection_problem(
         .iter()
         .find(|v| !v.client && v.disk != Disk::UpToDate)?;
     let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, peer_name);
-    Some((what, Advice::Do(msg!("Restore that disk."))))
+    Some((what, advice_for_bad_disk(&v.disk)))
+}
+
+/// Only the other hosts show why a connected disk stays Outdated.
+fn advice_for_bad_disk(disk: &Disk) -> Advice {
+    match disk {
+        Disk::Outdated => OwnCommand::StatusOfFleet.as_see(),
+        _ => Advice::Do(msg!("Restore that disk.")),
+    }
 }
 
 /// The problem of a replica on which DRBD does not serve the guest.
@@ -190,7 +199,7 @@ fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<Disk
             host
         )),
         Disk::Diskless | Disk::Failed => Advice::attach_disk(name).on(host),
-        _ => Advice::Do(msg!("Restore that disk.")),
+        _ => advice_for_bad_disk(&volume.disk),
     };
     let what = msg!("{}/{} is {} on {}", name, volume.number, volume.disk, host);
     Some((what, advice))

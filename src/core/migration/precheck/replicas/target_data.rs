@@ -46,6 +46,7 @@ pub(super) fn mismatch_problem(
     let name = &on_source.replica.resource;
     // Comparing the generations and marks of both hosts also tells the cause, so that comes first.
     match target.and_then(|target| mismatch_of(name, source, target)) {
+        Some(mismatch) if mismatch.is_left_to_migration() => None,
         Some(mismatch) => Some((mismatch.message(), mismatch.advice(&source.domu))),
         // The comparison has found nothing or was not possible. The source's marks are a problem
         // all the same.
