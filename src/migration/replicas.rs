@@ -13,7 +13,7 @@ use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
@@ -177,7 +177,7 @@ fn try_repair(
 }
 
 /// Resyncs the blocks that are marked towards the target of a migration, because they may be writes
-/// that it has missed. Returns whether there were any.
+/// that it has missed. Returns whether there were any, and fails if any are left.
 pub(super) fn resync_marked_blocks(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -186,18 +186,25 @@ pub(super) fn resync_marked_blocks(
     if here.hosts_to_compare_with().is_empty() {
         return Ok(false);
     }
-    let deadline = session.context.system.clock() + LONGEST_RESYNC;
+    let context = session.context;
+    let deadline = context.system.clock() + LONGEST_RESYNC;
     let mut mismatches = Domu::from_snapshots(here, std::slice::from_ref(target)).mismatches();
-    mismatches.retain(|it| {
-        // On a shared resource, the disk there is in use already.
-        let is_idle_target = *it.target.host == target.host && !it.target.is_primary();
-        it.is_left_to_migration() && is_idle_target
-    });
+    // On a shared resource, the disk there is in use already.
+    mismatches.retain(|it| it.is_left_to_migration() && !it.target.is_primary());
     for mismatch in &mismatches {
-        let text = msg!("{}: {}", here.domu, mismatch.message());
-        session.context.warn_asker(text);
+        context.warn_asker(mismatch.message());
         let resync = begin_repair(session, &here.domu, mismatch)?;
-        wait_for_resync(session.context, here, &resync.resource, deadline)?;
+        wait_for_resync(context, here, &resync.resource, deadline).map_err(|_| {
+            let wait = msg!("Wait until the resync has finished. Reboot neither host before.");
+            let what = msg!("The resync of {} is still running.", resync.resource);
+            failed(what).with_advice(Advice::Do(wait))
+        })?;
+        let (now, target_now) = session.inspect_both()?;
+        let others = Vec::from_iter(target_now.and_then(Result::ok));
+        let left = Domu::from_snapshots(&now, &others).mismatches();
+        if left.iter().any(|it| Resync::of(it) == resync) {
+            return Err(Failure::of_note(Exit::Failed, mismatch.note(&here.domu)));
+        }
     }
     Ok(!mismatches.is_empty())
 }

@@ -20,6 +20,7 @@ use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::status_file;
 use crate::migration::recover;
+use crate::migration::replicas::{self, RepairScope};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, read_state_entry};
 use crate::peer::RemoteHost;
@@ -39,6 +40,7 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
     let system = context.system;
     // The last sixth of the timeout is kept in reserve for an attempt that is under way.
     let until = system.clock() + parameters.timeout * 5 / 6;
+    let mut is_first_attempt = true;
     loop {
         let why = match try_start(context, &parameters.domu) {
             Ok(()) => {
@@ -47,6 +49,9 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
             }
             Err(why) => why,
         };
+        if std::mem::take(&mut is_first_attempt) {
+            resync_marked_disks(context, &parameters.domu);
+        }
         // Waiting does not help if the config is missing or wrong.
         let is_final = why.exit == Exit::Usage;
         if is_final
@@ -55,6 +60,19 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
         {
             return Err(why);
         }
+    }
+}
+
+/// Marked blocks can forbid a start, and nobody is there to run `recover`.
+fn resync_marked_disks(context: Context<'_>, domu: &DomuName) {
+    let Ok(here) = inspect::host_state(context.system, context.toolstack) else {
+        return;
+    };
+    let (_, disks) = here.find_config(context.system, domu);
+    let names = all_resources_of(&disks).into_iter();
+    let mut own = names.filter_map(|name| here.drbd.kernel_replica(name));
+    if own.any(|it| it.peers.len() > 1 && it.differs_from_a_peer()) {
+        replicas::repair(context, &here.host, domu, RepairScope::Everything);
     }
 }
 

@@ -136,11 +136,15 @@ impl<'a> ReplicaMismatch<'a> {
     }
 
     /// Whether it is only marks, and the disk in use is known to be right. A migration needs no
-    /// `recover` then, because it resyncs them itself.
+    /// `recover` then, because it resyncs them itself. It cannot do that between two Primaries, so
+    /// there the marks must be equally many, as a cancelled resync leaves them.
     pub(crate) fn is_left_to_migration(&self) -> bool {
+        let (source, target) = (self.source, self.target);
+        let are_even = source.out_of_sync_kib_with(target) == target.out_of_sync_kib_with(source);
         self.cause == OutOfSyncCause::CancelledResync
             && !self.generations_differ()
-            && self.source.is_primary()
+            && source.is_primary()
+            && (!target.is_primary() || are_even)
     }
 
     /// Whether the disk of `host` may lack writes that the other one has.

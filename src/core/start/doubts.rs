@@ -275,7 +275,7 @@ impl DiskDoubt {
                 cause != StartCause::Operator && !cause.is_automatic()
             }
             // A connect clears the marks of missed writes, so those after a boot are from a resync.
-            DiskDoubt::Marked(..) => !matches!(cause, StartCause::Operator | StartCause::Cluster),
+            DiskDoubt::Marked(..) => cause != StartCause::Operator && !cause.is_for_cluster(),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.

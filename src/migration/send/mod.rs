@@ -95,12 +95,6 @@ pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots>
     {
         (here, there) = session.inspect_both()?;
     }
-    if !session.context.migrate_flags.dry_run
-        && let Some(Ok(target)) = &there
-        && replicas::resync_marked_blocks(session, &here, target)?
-    {
-        (here, there) = session.inspect_both()?;
-    }
     let config_resources = here.resources_with_those_of_config();
     // A cold move starts the domU from its config, so the target has to show the resources of that
     // too, even those that the guest does not use at the moment.
@@ -143,6 +137,13 @@ pub(super) fn send_inspected(
         return checks::dry_run(context, &here, there.as_ref(), &migration, ignored);
     }
     checks::check(context, &here, there.as_ref(), &migration, ignored)?;
+    if let Some(there) = &there
+        && replicas::resync_marked_blocks(&mut session, &here, there)?
+    {
+        // That may have taken minutes, so all is checked again.
+        let snapshots = inspect(&mut session)?;
+        return send_inspected(session, snapshots, to, options);
+    }
     // A cold move needs the target's snapshot. Without a migration key, the checks have refused it.
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
         let moved = cold::send(&mut session, &here, there, &migration);
