@@ -6,6 +6,15 @@ use std::path::{Path, PathBuf};
 use xen_drbd::core::words::exit::Exit;
 
 #[test]
+fn the_manual_can_be_read_in_an_evening() {
+    let words: usize = pages()
+        .iter()
+        .map(|page| read(page).split_whitespace().count())
+        .sum();
+    assert!(words < 25_500, "it has {words} words");
+}
+
+#[test]
 fn every_link_leads_somewhere() {
     let mut wrong = Vec::new();
     let mut links = 0;
