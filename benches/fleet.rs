@@ -277,6 +277,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         data_generation: None,
         has_late_disk: false,
         has_given_up: false,
+        owes_full_resync: false,
     };
     let config = |domu: &str| ConfigSummary {
         domu: domu.parse().expect("a name"),

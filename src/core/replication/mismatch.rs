@@ -69,15 +69,15 @@ pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMi
     }
     // A disk that is behind a third one is no source. That shows only until it has been repaired,
     // so its other mismatches come first. Then come those with a Primary, which may end the rest.
-    let directed = found.iter().filter(|it| it.has_direction());
+    let directed = found.iter().filter(|it| !it.is_tie() && it.is_repairable());
     let behind = Vec::from_iter(directed.map(|it| it.target.host));
-    for mismatch in found.iter_mut().filter(|it| !it.has_direction()) {
+    for mismatch in found.iter_mut().filter(|it| it.is_tie()) {
         if behind.contains(&mismatch.source.host) {
             std::mem::swap(&mut mismatch.source, &mut mismatch.target);
         }
     }
     found.sort_by_key(|it| {
-        let rests_on_another = !it.has_direction() && behind.contains(&it.target.host);
+        let rests_on_another = it.is_tie() && behind.contains(&it.target.host);
         (!rests_on_another, !it.source.is_primary())
     });
     found
@@ -121,15 +121,16 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
-    /// Whether the two disks themselves show which one is the source.
-    fn has_direction(&self) -> bool {
+    /// Whether the two disks have one generation, and nothing shows which of them is the source.
+    fn is_tie(&self) -> bool {
         let (source, target, cause) = (self.source, self.target, self.cause);
-        source.rank_as_source(target, cause) != target.rank_as_source(source, cause)
+        !self.generations_differ()
+            && source.rank_as_source(target, cause) == target.rank_as_source(source, cause)
     }
 
     /// Makes the disk on which the guest has last run the source, unless the two show a direction.
     pub(crate) fn with_last_writer(mut self, writer: Option<&HostName>) -> ReplicaMismatch<'a> {
-        if !self.has_direction() && writer.is_some_and(|it| it.same_host(self.target.host)) {
+        if self.is_tie() && writer.is_some_and(|it| it.same_host(self.target.host)) {
             std::mem::swap(&mut self.source, &mut self.target);
         }
         self

@@ -215,6 +215,7 @@ impl Pair {
             data_generation: None,
             has_late_disk: false,
             has_given_up: false,
+            owes_full_resync: false,
         }
     }
 
