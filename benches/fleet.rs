@@ -7,6 +7,7 @@
 //! is measured for some domUs, and the time is multiplied.
 
 use crate::daemon::texts::XL_INFO;
+use crate::status::Run;
 use crate::table::{Limit, ROUNDS, Row, alternating, seconds};
 use std::fmt::Write as _;
 use std::fs;
@@ -35,24 +36,38 @@ pub fn rows() -> Vec<Row> {
     let lines = shown.lines().filter(|l| l.contains(" running ")).count();
     assert_eq!(lines, DOMUS, "every domU is shown where it runs:\n{shown}");
 
-    let [(ours, tools)] = alternating(
+    let limit = Limit::AtMost(1.3);
+    let first = row(&fleet, Run::FirstAfterBoot, limit.clone());
+    // Our own work is the same as in the first run, but the tools have less to do.
+    let later = row(&fleet, Run::Later, Limit::AtMost(1.6).with_goal(limit));
+    let looped = Row {
+        what: later.what.clone(),
+        ours: later.ours,
+        other: seconds(|| fleet.looped()) * DOMUS as f64 / LOOPED as f64,
+        unit: "s",
+        beside: "one ssh for each domU",
+        limit: Limit::None,
+    };
+    vec![first, later, looped]
+}
+
+fn row(fleet: &Fleet, run: Run, limit: Limit) -> Row {
+    let [(ours, other)] = alternating(
         ROUNDS,
-        || [seconds(|| drop(fleet.ours()))],
-        || [seconds(|| fleet.tools())],
+        || {
+            run.prepare(&fleet.root);
+            [seconds(|| drop(fleet.ours()))]
+        },
+        || [seconds(|| fleet.tools(run))],
     );
-    let looped = seconds(|| fleet.looped()) * DOMUS as f64 / LOOPED as f64;
-    let row = |other, beside, limit| Row {
-        what: "status --fleet, 100 domUs on 10 peers".to_string(),
+    Row {
+        what: format!("status --fleet of 100 on 10 peers, {}", run.name()),
         ours,
         other,
         unit: "s",
-        beside,
+        beside: "its tools alone",
         limit,
-    };
-    vec![
-        row(tools, "its tools alone", Limit::AtMost(1.3)),
-        row(looped, "one ssh for each domU", Limit::None),
-    ]
+    }
 }
 
 /// A host whose table lists all domUs, and the scripts.
@@ -67,7 +82,8 @@ struct Fleet {
 
 impl Fleet {
     fn new(domus: usize, peers: usize, ssh: Duration) -> Fleet {
-        let folder = tempfile::tempdir().expect("a folder");
+        // A Dom0 keeps /run in memory. On a disk, each file of the cache would wait for fsync.
+        let folder = tempfile::tempdir_in("/dev/shm").expect("a folder");
         let (root, tools) = (folder.path().join("root"), folder.path().join("tools"));
         let peers: Vec<String> = (1..=peers).map(|n| format!("dom0-{n:02}")).collect();
         let domus: Vec<(String, String)> = (0..domus)
@@ -202,13 +218,18 @@ impl Fleet {
         text
     }
 
-    /// The same calls without xen-migrate. `xl` reads eight config files in parallel.
-    fn tools(&self) {
-        let mut script = format!(
-            "hostname; hostname -f; xl list; drbdadm dump-xml --dry-run; drbdsetup events2 --now; drbdsetup show; xl info\n\
-             printf '%s\\n' {}/etc/xen/*.cfg | xargs -P 8 -n 1 xl create -n -q\n",
-            self.root.display()
+    /// The same calls without xen-migrate. In a first run, `xl` reads eight configs in parallel.
+    fn tools(&self, run: Run) {
+        let mut script = String::from(
+            "hostname; hostname -f; xl list; drbdadm dump-xml --dry-run; drbdsetup events2 --now; drbdsetup show; xl info\n",
         );
+        if run == Run::FirstAfterBoot {
+            let _ = writeln!(
+                script,
+                "printf '%s\\n' {}/etc/xen/*.cfg | xargs -P 8 -n 1 xl create -n -q",
+                self.root.display()
+            );
+        }
         for peer in &self.peers {
             let _ = writeln!(script, "ssh {peer} survey & ");
         }

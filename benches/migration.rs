@@ -129,6 +129,12 @@ impl Hosts {
         self.folder.dir().join("calls")
     }
 
+    /// The root directory of each host.
+    pub fn roots(&self) -> Vec<PathBuf> {
+        let hosts = self.folder.hosts().expect("the hosts");
+        hosts.iter().map(|host| self.folder.root(host)).collect()
+    }
+
     /// Repeats a call from that list. ssh only takes its time, because the programs on the other
     /// host are in the list as well.
     pub fn again(&self, call: &[String]) {
