@@ -165,3 +165,40 @@ pub(crate) fn age_of(
         age
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_that_shows_newer_data_is_believed_whatever_is_known_here() {
+        let behind = AbsentHost {
+            contact: DrbdContact::Waiting,
+            answer: SshAnswer::None,
+            is_diskless: false,
+            is_behind: true,
+            is_dead: false,
+            is_outdated_for_all: false,
+        };
+        let dead = AbsentHost {
+            is_dead: true,
+            ..behind
+        };
+        let connected = AbsentHost {
+            contact: DrbdContact::Secondary,
+            ..behind
+        };
+        let outdated = AbsentHost {
+            is_behind: false,
+            is_outdated_for_all: true,
+            ..behind
+        };
+        for host in [behind, dead, connected, outdated] {
+            assert_eq!(host.verdict().newer_data, NewerData::No, "{host:?}");
+            let answer = SshAnswer::Idle(Age::Newer);
+            let verdict = AbsentHost { answer, ..host }.verdict();
+            assert_eq!(verdict.newer_data, NewerData::Yes, "{host:?}");
+            assert!(!verdict.allows_start(), "{host:?}");
+        }
+    }
+}

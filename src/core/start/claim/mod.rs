@@ -171,6 +171,25 @@ mod tests {
     }
 
     #[test]
+    fn a_connected_peer_does_not_make_up_for_a_lost_one() {
+        let with = |beta, gamma| {
+            let mut replica = promoted();
+            replica.peers = [healthy("r0", "beta").peers, healthy("r0", "gamma").peers].concat();
+            replica.peers[0].connection = beta;
+            replica.peers[1].connection = gamma;
+            replica
+        };
+        let both = with(Connection::Connected, Connection::Connected);
+        let only_beta = with(Connection::Connected, Connection::Connecting);
+        let only_gamma = with(Connection::Connecting, Connection::Connected);
+        assert!(check_no_peer_lost(&both, &only_beta).is_err());
+        assert!(check_no_peer_lost(&both, &only_gamma).is_err());
+        // One has come as the other went, so their number is the same.
+        assert!(check_no_peer_lost(&only_beta, &only_gamma).is_err());
+        assert!(check_no_peer_lost(&only_beta, &both).is_ok());
+    }
+
+    #[test]
     fn only_a_link_that_has_just_become_standalone_shows_a_peer() {
         let with = |connection| {
             let mut replica = promoted();
