@@ -115,12 +115,6 @@ stalls() {
 	./cluster thaw "$1"
 }
 
-# The executable of 0.7.0. It is built at the first time. Pacemaker's own user cannot read root's cache.
-released_tool() {
-	cp "$(../released/build-old 126d3abc)" "$dir/released"
-	echo "$dir/released"
-}
-
 has_fenced() {
 	./cluster run "$1" crm_mon --output-as=xml | grep "<fence_event.* target=\"$2\"" | grep -q 'status="success"'
 }

@@ -30,7 +30,7 @@ fn the_list_is_fixed() {
     assert_eq!(ci.ended.code, Some(0));
     assert_eq!(ci.steps(), FIXED_STEPS);
     let released = ci.call("tests/released/check");
-    assert!(released.ends_with("/usr/bin/xen-drbd --oldest-and-newest"));
+    assert!(released.ends_with("/usr/bin/xen-drbd"));
     assert_eq!(ci.call("tests/real/run"), "tests/real/run 78");
 }
 
@@ -84,8 +84,12 @@ fn the_stories_on_drbd_9_are_played_or_named() {
     let played = ci.call("tests/real/run");
     assert_eq!(played, format!("tests/real/run {stories}"));
 
-    let scripts = [("tests/real/drbd9", "exit 1")];
-    let ci = Ci::run("drbd9", "--all", &scripts, &[("CI", "true")]);
+    let ci = Ci::run(
+        "drbd9",
+        "--all",
+        &[],
+        &[("CI", "true"), ("REAL_DRBD_MODULES", "")],
+    );
     let skipped = format!("== what ran is well; SKIPPED: drbd9 (stories {stories} were not played");
     assert!(ci.verdict().starts_with(&skipped), "{}", ci.ended);
     assert_eq!(ci.ended.code, Some(0));
@@ -155,11 +159,9 @@ impl Ci {
             "tests/pacemaker/run",
             "tests/package/first-day",
             "tests/package/run",
-            "tests/real/drbd9",
             "tests/real/images",
             "tests/real/run",
             "tests/released/check",
-            "tests/released/selftest",
             // With a stand-in for apt-get, nothing is installed on this machine.
             "bin/apt-get",
             "bin/cargo",
@@ -180,6 +182,7 @@ impl Ci {
             .args(words.split_whitespace())
             .env_remove("CI")
             .env_remove("XEN_DRBD_BINARY")
+            .env("REAL_DRBD_MODULES", "modules")
             .envs(variables.iter().copied());
         Ci {
             ended: end(command, &folder),

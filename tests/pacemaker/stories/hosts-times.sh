@@ -1,6 +1,5 @@
-# A host of a pair with a qdevice dies, and the time is taken. `times` plays this, also with the ways home-old and standby-old for 0.7.0
+# A host of a pair with a qdevice dies, and the time is taken. `times` plays this
 # Ways: home standby disks
-case $way in *-old) executable=$(released_tool) ;; esac
 qdevice_fleet
 victim=$b survivor=$a disks=1
 case $way in home*) victim=$a survivor=$b ;; esac
