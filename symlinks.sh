@@ -420,7 +420,7 @@ share=$here/target/share
 verb=
 while [ $# -gt 0 ]; do
 	case $1 in
-	install | uninstall | status | replace-block-drbd | restore-block-drbd | add-block-drbd | keep-block-drbd | remove-block-drbd)
+	install | uninstall | status | replace-block-drbd | restore-block-drbd | add-block-drbd | remove-block-drbd)
 		[ -z "$verb" ] || misused "one verb at a time, not $verb and $1"
 		verb=$1
 		;;
@@ -478,7 +478,6 @@ uninstall) uninstall_all ;;
 replace-block-drbd) replace_script ;;
 restore-block-drbd) restore_script ;;
 add-block-drbd) add_script ;;
-keep-block-drbd) keep_script ;;
 remove-block-drbd) remove_script ;;
 status)
 	all=yes

@@ -176,11 +176,6 @@ fn as_saved(clean: &str) -> Vec<(&'static str, Vec<u8>, &'static str)> {
             "1:3: U+0000",
         ),
         (
-            "UTF-16 without a byte-order mark",
-            clean.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            "1:2: U+0000",
-        ),
-        (
             "copied from a web page",
             with("web", "\u{200b}web"),
             "2:10: U+200B",
@@ -226,6 +221,21 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
             "{editor}"
         );
     }
+}
+
+#[test]
+fn utf_16_without_a_byte_order_mark_is_named() {
+    let text = "web  dom0-beta\r\n";
+    let bytes = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let table = migrate_tab::parse(&plain_text::normalized_text(&bytes));
+    assert_eq!(table.entries.len(), 0);
+    let fault = table.faults[0].to_string();
+    assert!(
+        fault.starts_with("1:2: a NUL byte, as in UTF-16"),
+        "{fault}"
+    );
+    let fault = plain_text::first_fault_for_xl(&bytes).unwrap().to_string();
+    assert!(fault.starts_with("1:2: U+0000"), "{fault}");
 }
 
 #[test]

@@ -193,11 +193,7 @@ impl Hosts {
             domu: &"web".parse().expect("a name"),
             checks: &ReceiveChecks::default(),
             shared: &[],
-            abilities: Some(WireAbilities {
-                frames: true,
-                aes: system.has_aes(),
-                zstd: true,
-            }),
+            target_has_aes: system.has_aes(),
         };
         let words = transport.command(context, WireOptions::default());
         let words = words.replace(&system.own_executable(), env!("CARGO_BIN_EXE_xen-drbd"));

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use super::pass_on::run_here;
 use crate::cli::status::CheckArgs;
-use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::inventory::Inventory;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, failed};
@@ -55,12 +54,7 @@ impl<'a> EveryHost<'a> {
             }
         }
         for there in fleet.inventories().into_iter().skip(1) {
-            if !Release::from_version(&there.version).supports(Ability::MorePassedCommands) {
-                left_out.push((
-                    &there.host,
-                    msg!("it has an older xen-migrate; upgrade it first"),
-                ));
-            } else if there.accepts_commands {
+            if there.accepts_commands {
                 hosts.push(fleet.contact_name_of(&there.host).clone());
             } else {
                 let setup = OwnCommand::SetupAll.as_fix_if(msg!("all hosts may trust each other"));

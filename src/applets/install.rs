@@ -46,14 +46,13 @@ const fn inverted<const N: usize>(mut bytes: [u8; N]) -> [u8; N] {
 }
 
 /// The commands that `symlinks.sh` carries out.
-pub(super) const VERBS: [&str; 7] = [
+pub(super) const VERBS: [&str; 6] = [
     "install",
     "uninstall",
     "replace-block-drbd",
     "restore-block-drbd",
     // For the scripts of the Debian package:
     "add-block-drbd",
-    "keep-block-drbd",
     "remove-block-drbd",
 ];
 

@@ -2,7 +2,7 @@
 //!
 //! This file completes the arguments, and chooses between the code for one domU and `batch`. The
 //! services for evacuation and return run the same commands, with `--as-service`: `migrate
-//! --shutdown` when the host shuts down, and `reverse --evacuated` (alias `--return`) after its
+//! --shutdown` when the host shuts down, and `reverse --evacuated` after its
 //! boot.
 //!
 //! In the arguments, `which` selects the domUs, and `how` has the options of each migration.

@@ -7,6 +7,7 @@
 
 use super::setup::way_back::authorized_keys_path;
 use crate::core::config::migrate_tab;
+use crate::core::config::plain_text::FileText;
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::stored::rename::HostRename;
 use crate::core::stored::status_file::PATH as STATE_FILE;
@@ -145,14 +146,12 @@ fn move_file(system: &dyn System, from: &str, to: &str) -> Result<(), Message> {
 fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> Result<bool, Message> {
     let path = authorized_keys_path(system);
     let bytes = read(system, &path)?.unwrap_or_default();
-    // As Latin-1, so that every byte of a comment is written back as it was.
-    let before: String = bytes.into_iter().map(char::from).collect();
-    let after = rename.rename_in_authorized_keys(&before);
+    let before = FileText::of_bytes(&bytes);
+    let after = FileText(rename.rename_in_authorized_keys(&before.0));
     if after == before {
         return Ok(false);
     }
-    let bytes: Vec<u8> = after.chars().map(|c| c as u8).collect();
-    write(system, &path, &bytes)?;
+    write(system, &path, &after.to_bytes())?;
     Ok(true)
 }
 

@@ -71,7 +71,6 @@ fn intent_of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec
         XenDrbdAutoVerb::Explain { domu } => {
             Some((CommandIntent::NeedsTableEntry, vec![domu.clone()]))
         }
-        XenDrbdAutoVerb::ForceStart(args) => intent_of_failover(args),
         _ => None,
     }
 }

@@ -5,8 +5,7 @@ use crate::autostart::round::RoundTrigger;
 use crate::autostart::{metrics, poll, service, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::start::StartCause;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::failover;
+use crate::core::words::exit::CommandResult;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::standby;
@@ -51,7 +50,6 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
             status::status(context, *json, colors)
         }
         XenDrbdAutoVerb::Explain { domu } => status::explain(context, domu),
-        XenDrbdAutoVerb::ForceStart(args) => failover::run(context, args).map(Exit::code),
         XenDrbdAutoVerb::Daemon { start, options } => poll::run(context, start.then_some(*options)),
         // `Keep` and `Bound` are hidden verbs, with which this program wraps others that it runs.
         // `words` are such a program and its arguments.

@@ -58,7 +58,7 @@ pub struct ReverseArgs {
     #[command(flatten)]
     pub which: DomuSelection,
     /// Only what `migrate --shutdown` has evacuated
-    #[arg(long, alias = "return", conflicts_with = "cold")]
+    #[arg(long, conflicts_with = "cold")]
     pub evacuated: bool,
     /// Retry every minute for TIME, while a host is down or DRBD resyncs
     #[arg(long, value_name = "TIME", value_parser = time, conflicts_with_all = ["dry_run", "cold"])]
@@ -165,7 +165,7 @@ pub struct MigrateFlags {
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long, alias = "despite", value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
+    #[arg(long,  value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
     pub ignore: Vec<Check>,
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]

@@ -21,7 +21,6 @@ const XEN_DRBD_AUTO: &[VerbGroup] = &[
         "Start and stop:",
         &["start", "stop", "restart", "reload", "force-reload"],
     ),
-    ("After a failure:", &["force-start"]),
 ];
 
 /// The groups of an applet, unless it has too few verbs for that.
@@ -50,7 +49,7 @@ pub(crate) fn rare_options(verb: &str) -> &'static [&'static str] {
             "timeout",
             "verbose",
         ],
-        "failover" | "force-start" => &["not-dead", "quiet", "verbose"],
+        "failover" => &["not-dead", "quiet", "verbose"],
         "setup" => &["key-type", "program"],
         _ => &[],
     }

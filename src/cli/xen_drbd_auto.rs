@@ -2,7 +2,6 @@
 
 use crate::cli::common::{GlobalOptions, domu, jobs};
 use crate::cli::status::ColorOption;
-use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::words::names::DomuName;
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroU8;
@@ -166,9 +165,6 @@ pub enum XenDrbdAutoVerb {
         #[arg(value_parser = domu)]
         domu: DomuName,
     },
-    /// The older name of: xen-migrate failover
-    #[command(name = "force-start")]
-    ForceStart(Box<FailoverArgs>),
     /// Wait in the foreground: what `start` leaves in the background, and what the systemd unit runs
     #[command(hide = true)]
     Daemon {

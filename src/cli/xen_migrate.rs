@@ -617,7 +617,7 @@ mod tests {
             assert!(XenMigrateCli::try_parse_from(args).is_err(), "{args:?}");
         }
         assert!(
-            XenMigrateCli::try_parse_from(["xen-migrate", "migrate", "web", "--despite", "drbd"])
+            XenMigrateCli::try_parse_from(["xen-migrate", "migrate", "web", "--ignore", "drbd"])
                 .is_err()
         );
         for (program, well) in [

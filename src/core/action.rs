@@ -1,7 +1,7 @@
 //! The steps of a migration. A plan is a list of [`Step`]s.
 //!
 //! The actions that a peer may be asked for have a word in the protocol
-//! ([`Action::to_request_word`], [`Action::from_request_word`]). Released versions send and read
+//! ([`Action::to_request_word`], [`Action::from_request_word`]). The protocol fixes
 //! these words, so they cannot follow the names in the code: `open` is `AllowTwoPrimaries`.
 
 use crate::core::snapshot::DomainNameKind;

@@ -110,7 +110,7 @@
 //!     asks, it may leave out DRBD, config and memory (`RequestKind::ShortSnapshot`).
 //! * An **empty field** can thus mean "not read". A field of type `IfRequested` tells
 //!   `NotRequested` from known to be empty; a plain one, such as `free_memory` or
-//!   `shared_replicas`, does not. Keys that an older peer does not send are empty too.
+//!   `shared_replicas`, does not.
 //! * **inquiry**: a request for what a snapshot leaves out because it is seldom needed, such as the
 //!   CPUID (`Inquiry`). **details**: the answer (`Details`). `StartInquiry` is something else: it
 //!   asks the other hosts before each start.

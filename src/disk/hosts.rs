@@ -82,6 +82,7 @@ impl<'a> DiskHosts<'a> {
         let contact = first_step(
             self.context.system,
             self.context.console,
+            self.us(),
             name,
             program,
             order,
@@ -149,11 +150,10 @@ impl<'a> DiskHosts<'a> {
         })
     }
 
-    /// This step for each host with a disk of the job, but for those whose release lacks it.
-    pub(super) fn tasks_for_current_hosts(&self, job: &DiskJob, step: &DiskStep) -> Vec<DiskTask> {
+    /// This step for each host with a disk of the job.
+    pub(super) fn tasks_for_all_hosts(&self, job: &DiskJob, step: &DiskStep) -> Vec<DiskTask> {
         let hosts = self.survey.answering(job.sites_with_disks());
-        let current = hosts.filter(|host| host.can_rehearse);
-        current
+        hosts
             .map(|host| (host.host.clone(), step.clone()))
             .collect()
     }

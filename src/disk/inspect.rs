@@ -4,7 +4,7 @@ use super::steps::{promotion_mark, query};
 use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::config::migrate_tab;
-use crate::core::disk::edit::FileText;
+use crate::core::config::plain_text::FileText;
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
@@ -28,8 +28,7 @@ use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES, WATCHED_PEERS};
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, maintenance, remembered_fleet,
-    status_file,
+    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, status_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -70,11 +69,10 @@ pub(super) fn inspect(
             .filter(|name| growing_disks::owed_verify(system, name).is_some())
             .collect(),
         last_fills: BTreeMap::new(),
-        added_spaces: Some(added_spaces),
+        added_spaces,
         connections: BTreeMap::new(),
         can_rehearse: true,
         takes_lists: false,
-        is_in_maintenance: maintenance::description(system).is_some(),
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
             .into_iter()

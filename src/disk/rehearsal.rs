@@ -6,8 +6,9 @@ use super::serve::DiskOrder;
 use super::steps::{check_is_as_meant, output_of};
 use super::{lvm, refused};
 use crate::core::config::migrate_tab;
+use crate::core::config::plain_text::FileText;
 use crate::core::disk::conf_text::{statements, with_replacements};
-use crate::core::disk::edit::{FileChange, FileText};
+use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::disk::plan::DiskPlan;
 use crate::core::disk::removal::Removal;
@@ -24,7 +25,7 @@ use std::path::Path;
 
 pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     for planned in &plan.jobs {
-        for host in hosts.survey.hosts.iter().filter(|it| it.can_rehearse) {
+        for host in &hosts.survey.hosts {
             let mut steps = Vec::new();
             for (on, step) in &planned.volume_tasks {
                 if on.same_host(&host.host) && lvm::command_for(&planned.job, step).is_some() {

@@ -219,7 +219,7 @@ fn check_copy_is_current(
 ) -> CommandResult<()> {
     let is_current = match examine_image(&copied.path, host, hosts) {
         Ok(image) => image.is_same_as(copied),
-        // These are the words of `stat`, which are all that a host with 0.6.0 sends.
+        // These are the words of `stat`, which are all that a host sends.
         Err(failure) => {
             let why = failure.text().english();
             why.contains("cannot stat") && why.contains("No such file")

@@ -54,14 +54,14 @@ pub(super) enum DiskOrder {
     Save(Vec<DiskJob>),
     /// End these jobs unfinished.
     Forget(Vec<DiskJob>),
-    /// End this job, and remember that for the hosts that miss it. 0.6.0 lacks this.
+    /// End this job, and remember that for the hosts that miss it.
     Cancel(Box<DiskJob>),
     Steps(Box<DiskJob>, Vec<DiskStep>),
     /// The steps of `cancel` and `remove`, whose job is not saved.
     TakeOut(Box<DiskJob>, Vec<DiskStep>),
     /// A new standby needs the configs of its domUs.
     SendLists,
-    /// Reconnect the resource if its resync is stuck. 0.8.0 lacks this.
+    /// Reconnect the resource if its resync is stuck.
     EndStuckResync(Box<DiskJob>),
     Finish {
         job: Box<DiskJob>,
@@ -200,7 +200,6 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
     Ok(DiskAnswer::Done)
 }
 
-/// An older release passes a job on without the keys that it does not know.
 fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
     let saved = disk_jobs::record::<DiskJob>(&job.name()).known(system);
     saved.is_some_and(|saved| (saved.id, saved.run) == (job.id, job.run))
@@ -300,4 +299,10 @@ fn probe(system: &dyn System, own: IpAddr, others: &[SocketAddr]) -> Result<(), 
         }
     }
     Ok(())
+}
+
+#[test]
+fn the_released_orders_and_answers_stay() {
+    crate::peer::released::assert_reads_and_writes::<DiskOrder>("disk-order");
+    crate::peer::released::assert_reads_and_writes::<DiskAnswer>("disk-answer");
 }

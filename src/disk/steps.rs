@@ -6,7 +6,8 @@ use super::inspect::{
     was_never_written,
 };
 use super::{fill, lvm, old_hosts, resync_rate, verify};
-use crate::core::disk::edit::{FileChange, FileText};
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
@@ -202,7 +203,7 @@ impl JobOnHost<'_> {
         };
         let zero = |offset, length| self.fill(&volume.path(), None, offset, length);
         let mut written = Ok(());
-        // It goes with the last part, so a released version can order it without knowing.
+        // It goes with the last part, so it needs no step of its own.
         if offset + length == data.end && !bitmap.is_empty() {
             written = zero(bitmap.start, bitmap.end - bitmap.start);
         }

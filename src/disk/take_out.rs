@@ -96,8 +96,7 @@ fn carry_out(
             }
         }
         for (host, job) in &removal.forgotten {
-            let is_current_release = hosts.survey.find(host).is_some_and(|it| it.can_rehearse);
-            let order = if is_current_release && removal.cancelled.is_some() {
+            let order = if removal.cancelled.is_some() {
                 DiskOrder::Cancel(Box::new(job.clone()))
             } else {
                 DiskOrder::Forget(vec![job.clone()])
@@ -125,7 +124,7 @@ fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> C
     }
     // A former home has given up its configs, and stays the standby.
     let staying = hosts.survey.answering(job.staying_sites());
-    for host in staying.filter(|it| it.can_rehearse && job.leaving_site().is_some()) {
+    for host in staying.filter(|_| job.leaving_site().is_some()) {
         hosts
             .order(&host.host, &DiskOrder::SendLists)
             .map_err(failed)?;

@@ -48,7 +48,7 @@ pub(super) struct Trial {
     present: Hardware,
 }
 
-/// The warnings for the plan. A host with an older release is not tried.
+/// The warnings for the plan.
 pub(super) fn warnings(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> Vec<Message> {
     let mut trials: BTreeMap<(&HostName, &HostName), Trial> = BTreeMap::new();
     for job in plan.jobs.iter().map(|it| &it.job) {
@@ -155,9 +155,7 @@ pub(super) fn hardware_here(context: Context<'_>, configs: &Configs) -> Result<H
     }
     for (domu, text) in configs {
         let models = needs_of(system, &state, domu, text)?.pci_models;
-        hardware
-            .pci_models
-            .extend(models.unwrap_or_default().into_values());
+        hardware.pci_models.extend(models.into_values());
     }
     Ok(hardware)
 }
@@ -201,7 +199,7 @@ pub(super) fn try_here(
             &[&trial.present.bridges],
         );
         obstacles.extend(lost.iter().map(|it| it.describe(us)));
-        for (address, model) in needs.pci_models.iter().flatten() {
+        for (address, model) in &needs.pci_models {
             if !trial.present.pci_models.contains(model) {
                 obstacles.push(msg!("PCI device {} is of another kind", address));
             }

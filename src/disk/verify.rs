@@ -61,7 +61,7 @@ pub(super) fn watch_again(
 pub(super) fn settle(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     compare_replicas(hosts, job)?;
     // From here on DRBD's own marks keep the guest from a replica that differs.
-    let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::NoteVerified);
+    let tasks = hosts.tasks_for_all_hosts(job, &DiskStep::NoteVerified);
     do_tasks(hosts, job, &tasks)?;
     hosts.survey.run_notes.presumed_verifies.remove(&job.id);
     hosts.refresh(&job.hosts(), false)?;

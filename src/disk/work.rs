@@ -239,7 +239,7 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
 
 /// Without this the resync is only slower, so a failure is a warning.
 pub(super) fn raise_resync_rate(hosts: &mut DiskHosts<'_>, job: &DiskJob) {
-    let tasks = hosts.tasks_for_current_hosts(job, &DiskStep::RaiseResyncRate);
+    let tasks = hosts.tasks_for_all_hosts(job, &DiskStep::RaiseResyncRate);
     if let Err(failure) = do_tasks(hosts, job, &tasks)
         && !hosts.context.should_stop()
     {
@@ -326,7 +326,7 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
     }
 }
 
-/// Has the hosts end a resync that is stuck. If that fails, as with an older release, the wait ends
+/// Has the hosts end a resync that is stuck. If that fails, the wait ends
 /// by its limit.
 fn end_stuck_resync(hosts: &DiskHosts<'_>, job: &DiskJob) {
     for host in &hosts.survey.hosts {

@@ -300,11 +300,9 @@ impl Job {
             words.extend(["ALL".to_string(), format!("--host={}", self.host())]);
             words.extend(self.except.iter().map(|domu| format!("--except={domu}")));
         }
-        // Older releases want a reason for a dry run too.
-        words.push(match self.reason.as_str() {
-            "" => "--reason=dry run".to_string(),
-            reason => format!("--reason={reason}"),
-        });
+        if !self.reason.is_empty() {
+            words.push(format!("--reason={}", self.reason));
+        }
         words.extend(self.also_dead().iter().map(|host| format!("--dead={host}")));
         words.extend(
             self.denied_by

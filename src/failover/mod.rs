@@ -1,5 +1,5 @@
 //! `xen-migrate failover HOST|DOMU`: starts domUs after the operator has confirmed that their host
-//! is dead. `xen-drbd-auto force-start` is its older name.
+//! is dead.
 //!
 //! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
 //! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.

@@ -81,9 +81,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             other.host,
             why_not_ended
         );
-        let advice = OwnCommand::NotDeadInAnyRelease(host)
-            .as_fix()
-            .on(&other.host);
+        let advice = OwnCommand::NotDead(host).as_fix().on(&other.host);
         context.print_with_advice(To::Err, &text, &[advice]);
         exit = Exit::PartlyFailed;
     }

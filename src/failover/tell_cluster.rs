@@ -5,10 +5,8 @@
 
 use super::job::{Job, Work};
 use super::report::report_problem;
-use crate::core::cluster::status::ClusterStatus;
 use crate::core::fleet::Fleet;
 use crate::core::fleet::{Domu, DomuOnHost};
-use crate::core::host_facts::contact::Ability;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::exit::{CommandResult, failed};
 use crate::core::words::message::Message;
@@ -51,9 +49,6 @@ fn add_excepted(system: &dyn System, job: &Job, fleet: &Fleet) -> Result<(), Mes
         }
         domus.extend(attributes.excepted_domus(&node.name));
         cluster_notes::set_excepted(system, &node.name, &unique(domus))?;
-        if older_coordinator(&status, fleet).is_some() {
-            cluster_notes::note_failed_over(system, &fleet.here.host, &node.name)?;
-        }
     }
     Ok(())
 }
@@ -69,26 +64,6 @@ fn needs_a_failover(domu: &Domu<'_>, dead: &HostName) -> bool {
         && domu.current_host().is_none()
         && !domu.is_kept_off()
         && !domu.has_gone_on_without(dead)
-}
-
-/// Such a host knows nothing of `--except`. It can only be told to start nothing at all.
-fn older_coordinator<'a>(status: &ClusterStatus, fleet: &'a Fleet) -> Option<&'a HostName> {
-    // The dead host may still be the coordinator, so this is the first of those that answer.
-    let watching = fleet
-        .inventories()
-        .into_iter()
-        .filter(|it| status.is_watching(&it.host));
-    let first = watching.min_by_key(|it| &it.host)?;
-    (!first.release().supports(Ability::FailoverResults)).then_some(&first.host)
-}
-
-pub(super) fn warn_of_older_coordinator(context: Context<'_>, job: &Job, fleet: &Fleet) {
-    if !job.except.is_empty()
-        && let Some(host) =
-            own_cluster(context.system).and_then(|status| older_coordinator(&status, fleet))
-    {
-        context.err(msg!("Warning: {} has an older xen-migrate, so after --except the cluster starts no domU of {}.", host, job.host()));
-    }
 }
 
 /// For a domU that the operator has started after all. The cluster may start it after the next death.

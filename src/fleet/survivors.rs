@@ -72,8 +72,6 @@ fn exchange_views(
     let our_view = learn_and_make_view(system, drbd, peer, resources, &[]);
     let their_view = match RemoteHost::new(system, this_host, peer).exchange_absences(&our_view) {
         Ok(their_view) => their_view,
-        // An older release does not know this request.
-        Err(error) if error.is_unknown_request() => return Vec::new(),
         Err(error) => {
             system.log(&error.reason());
             return Vec::new();

@@ -13,7 +13,7 @@ use crate::host::store::remembered_fleet;
 use crate::peer::RemoteHost;
 use crate::system::System;
 
-/// Asks one witness of each silent host. One with an older release refuses, and the next is asked.
+/// Asks one witness of each silent host. If that one fails, the next is asked.
 pub(crate) fn ask_witnesses_for_guests(system: &dyn System, fleet: &mut Fleet) {
     let mut seen_hosts: Vec<&HostName> = Vec::new();
     for probe in &fleet.probe_results {

@@ -5,7 +5,6 @@ use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{OutdateKind, OutdateRequest, may_go_on_alone, needs_outdating};
 use crate::core::drbd::{Disk, Role};
-use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::Inventory;
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
@@ -212,9 +211,6 @@ pub(crate) fn outdate_older_replicas(
     here: &DrbdState,
     there: &Inventory,
 ) {
-    if !there.release().supports(Ability::OutdatesByGeneration) {
-        return;
-    }
     let mut names = Vec::new();
     for theirs in &there.replicas {
         let name = &theirs.resource;

@@ -6,7 +6,6 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
@@ -111,9 +110,7 @@ pub(super) fn outlived_disks(
             if noted.is_empty() || (link.is_connected() && !link.has_lost_its_disk()) {
                 continue;
             }
-            let tells_its_record = |it: &DomuSnapshot| {
-                link.leads_only_to(&it.host) && it.capabilities().supports(Ability::NotesGoingOn)
-            };
+            let tells_its_record = |it: &DomuSnapshot| link.leads_only_to(&it.host);
             // The preview has no answers. It assumes the best, so that the start goes on to ask.
             let is_heard =
                 may_ask && (!answers.were_asked || answers.snapshots.iter().any(tells_its_record));

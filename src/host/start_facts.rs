@@ -20,7 +20,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, ResourceName, has_host};
 use crate::core::words::xen::Domain;
 use crate::host::disk_doubts;
-use crate::host::left_behind::{older_releases, own_notes};
+use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
@@ -151,7 +151,7 @@ impl<'a> WantedStart<'a> {
         // old data, according to the records here and on the other hosts.
         let disks = drbd.disks(system, &host_state.host);
         let told = answers.snapshots.iter();
-        let told = Vec::from_iter(told.map(|it| (&it.host, older_releases::in_snapshot(it))));
+        let told = Vec::from_iter(told.map(|it| (&it.host, it.left_behind.clone())));
         let mut record = host_state
             .left_behind(system)
             .about(|it| resources.contains(&it));
@@ -254,12 +254,7 @@ impl<'a> WantedStart<'a> {
         let standbys = before_joining::connected_hosts(&host_state.drbd, &resources);
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
-            own_notes::note_forks(
-                system,
-                host_state,
-                &self.planned.domu,
-                &self.own_resources(),
-            );
+            own_notes::note_forks(system, host_state, &self.own_resources());
         }
         peer.map(DiskDoubt::FenceMayStand)
     }

@@ -9,7 +9,6 @@ use crate::cli::lifecycle::ForgetArgs;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::host_facts::contact::Ability;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::stored::history::Operation;
@@ -140,14 +139,6 @@ fn forget_on_peer(
     args: &ForgetArgs,
 ) -> Result<(), Advice> {
     let (host, domu) = (&there.host, &args.domu);
-    if !there.capabilities().supports(Ability::Lifecycle) {
-        context.err(msg!(
-            "{} has an older xen-migrate, and still knows {}.",
-            host,
-            domu
-        ));
-        return Err(OwnCommand::Forget(domu).as_fix_if(msg!("it is upgraded")));
-    }
     let remote = peer(context, fleet, host);
     if let Err(error) = remote.request_lifecycle(domu, &LifecycleRequest::Forget) {
         context.err(error.message());
@@ -312,10 +303,7 @@ fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {
     snapshot.state_entry.is_some()
         || !snapshot.listed_homes.is_empty()
         || snapshot.config.found().is_some_and(ConfigSnapshot::is_copy)
-        || snapshot
-            .notes
-            .as_ref()
-            .is_some_and(|notes| *notes != notes_to_keep(snapshot))
+        || snapshot.notes != notes_to_keep(snapshot)
 }
 
 /// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it

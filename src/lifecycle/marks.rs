@@ -5,8 +5,7 @@
 //! warns of such hosts, and the mark is sent again later.
 
 use crate::cli::common::Verbosity;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
-use crate::core::host_facts::contact::Ability;
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -26,8 +25,8 @@ pub(super) enum MarkingCommand {
     Start,
 }
 
-/// Warns of each host that has not got the mark of `command`: it did not answer, its release knows
-/// no marks, or the write to it is among the `failed_writes`.
+/// Warns of each host that has not got the mark of `command`: it did not answer, or the write to
+/// it is among the `failed_writes`.
 pub(super) fn warn_of_unnotified(
     context: Context<'_>,
     domu: &Domu<'_>,
@@ -47,14 +46,6 @@ pub(super) fn warn_of_unnotified(
             no_answer.describe_with_host(host),
             retry_later(host),
         ));
-    }
-    // A release without marks keeps no domU off, so it has missed nothing after a `start`.
-    if command == MarkingCommand::Stop {
-        for on_host in domu.on_other_answering_hosts() {
-            if !on_host.release.supports(Ability::Lifecycle) {
-                warnings.extend(older_version_warning(on_host));
-            }
-        }
     }
     for FailedPlacementWrite { host, error, .. } in failed_writes {
         let advice = match error {
@@ -96,18 +87,6 @@ fn not_notified(host: &HostName, command: MarkingCommand, why: Message, advice: 
         ),
     };
     Note::new(what, [advice])
-}
-
-/// The warning for a host with an older version. It knows no marks, and could start the domU from
-/// its config. `None` if it shows no config.
-fn older_version_warning(on_host: &DomuOnHost<'_>) -> Option<Note> {
-    let path = &on_host.snapshot?.config.found()?.path;
-    let what = msg!(
-        "Warning: {} has an older xen-migrate, and may start it.",
-        on_host.host
-    );
-    let hide = msg!("Rename {} there to {}.hidden.", path, path);
-    Some(Note::new(what, [Advice::Do(hide)]))
 }
 
 /// Sends the marks of this host to the hosts that have missed a `stop` or a `start`, because they

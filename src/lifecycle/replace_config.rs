@@ -92,7 +92,7 @@ fn find_waiting_config<'a>(
     here: &'a DomuSnapshot,
     domu: &DomuName,
 ) -> Option<WaitingConfig<'a>> {
-    let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
+    let received = here.notes.config.as_ref();
     // A copy is not the operator's. It has come from a peer, and is kept up to date without asking.
     let own_config = here.config.found().filter(|config| !config.is_copy());
     let path = config_copies::received_path(system, domu);

@@ -5,10 +5,8 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::fleet::{Domu, Fleet, Trait};
-use crate::core::host_facts::contact::Ability;
+use crate::core::fleet::{Domu, Trait};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::placement::HostRecords;
 use crate::core::start::StartCause;
 use crate::core::storage::why_unmanaged;
 use crate::core::words::advice::Advice;
@@ -22,7 +20,6 @@ use crate::host::store::domu_lists;
 use crate::host::{old_copies, placement};
 use crate::lifecycle::LockedDomu;
 use crate::lifecycle::marks::{self, MarkingCommand};
-use crate::standby;
 use crate::start::single;
 use crate::system::To;
 use crate::{fleet, msg};
@@ -70,7 +67,6 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
             context.warn(msg!("Warning: {}", namesake.describe()));
         }
     }
-    send_config_to_older_standbys(context, &fleet, &domu);
     // This comes last, so that a start that was refused leaves the domU off.
     record_that_it_should_run(context, &domu)?;
     Ok(Exit::Done)
@@ -106,7 +102,7 @@ fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
     let name = &domu.name;
     // One of these hosts may not be connected in DRBD. If the start is refused for that, the
     // operator must be told that the host is up, and not be advised to fail over.
-    let answered_hosts = domu.on_other_answering_hosts();
+    let answered_hosts = &domu.other_living_hosts();
     let trust_quorum = false;
     single::start_with_answered_hosts(
         context,
@@ -208,32 +204,4 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
         None => Advice::bring_home(name).on(home),
     };
     context.print_with_advice(To::Warning, &text, &[reverse]);
-}
-
-/// If this host is the domU's home, sends the config to the standbys whose release takes no lists.
-/// The others get it with the list.
-fn send_config_to_older_standbys(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
-    let Some(here) = domu
-        .here()
-        .snapshot
-        .filter(|here| HostRecords::of(here).is_home())
-    else {
-        return;
-    };
-    let disks = &domu.here().disks;
-    let others = domu.on_other_answering_hosts().iter();
-    for there in others.filter_map(|on_host| on_host.snapshot) {
-        let takes_lists = there.capabilities().supports(Ability::Lists);
-        let is_standby = disks.iter().all(|disk| disk.may_be_on(&there.host));
-        if takes_lists || !is_standby {
-            continue;
-        }
-        let address = fleet.contact_name_of(&there.host);
-        // `send_to` notes the new copy in the snapshot that it is given. Nothing here needs to know
-        // of that, so a clone will do.
-        let sent = standby::configs::send_to(context.system, here, &mut there.clone(), address);
-        if let Err(error) = sent {
-            context.warn(msg!("Warning: {}", error.message()));
-        }
-    }
 }

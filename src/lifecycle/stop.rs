@@ -7,7 +7,6 @@
 use crate::cli::lifecycle::StopArgs;
 use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
-use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
@@ -22,7 +21,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::{ShutdownReason, Toolstack};
+use crate::core::words::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
 use crate::host::context::Context;
 use crate::host::lone_writes;
@@ -130,7 +129,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
 }
 
 /// Refuses if DRBD would overwrite writes after the shutdown, and their host does not protect them,
-/// because it is unreachable or has an older release.
+/// because it is unreachable.
 fn check_no_writes_get_lost(
     context: Context<'_>,
     fleet: &Fleet,
@@ -178,7 +177,7 @@ fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note>
     let host_state = host_state(system, context.toolstack).ok()?;
     let planned = autostart_files::plan_start_of_found(system, &host_state, config).ok()?;
     let wanted = WantedStart::new(&planned, StartCause::Operator);
-    let answered = domu.on_other_answering_hosts();
+    let answered = &domu.other_living_hosts();
     let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(answered);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
@@ -304,15 +303,6 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
     }
     if host == domu.here().host {
         Ok(())
-    } else if !runner.release.supports(Ability::Lifecycle) {
-        let why = msg!("it is running on {}, which has an older xen-migrate", host);
-        let shut_down = Advice::Fix(match runner.toolstack {
-            // Only `-F` reaches a guest without PV drivers. xend needs no option for that.
-            Toolstack::Xl => format!("xl shutdown -F -w {name}"),
-            Toolstack::Xm => format!("xm shutdown -w {name}"),
-        });
-        let again = Advice::Then(OwnCommand::Stop(name).to_string());
-        Err(refused(domu, why, shut_down.on(host)).with_advice(again))
     } else if domu.here().is_home() && !runner.is_home() {
         // A home may stop its domU on the peer that the domU is visiting. A peer that takes itself
         // for the home too would deny the request (`core/lifecycle/permission.rs`).

@@ -163,7 +163,6 @@ mod tests {
         let advice = msg!("À faire : {}", Message::command(&command));
         assert_eq!(lines(&advice), format!("À faire : {command}"));
         let told = format!("  Fix: {command}");
-        assert_eq!(lines(&Message::of_older_release(&told)), told);
         assert_ne!(lines(&Message::plain(&told)), told, "it is not guessed");
     }
 }

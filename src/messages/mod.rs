@@ -4,13 +4,11 @@
 //! English.
 //!
 //! A message consists of parts: English sentences with placeholders and their values, which are
-//! translated, and plain text and commands, which are not. An older release sends only finished
-//! English text, whose sentences have to be guessed.
+//! translated, and plain text and commands, which are not.
 
 pub mod help;
 pub(crate) mod layout;
 pub(crate) mod locale;
-mod older_release;
 pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
@@ -132,26 +130,9 @@ impl Language {
                     let values = values.iter().map(|value| self.render(value, marking));
                     fill_placeholders(&self.translate_sentence(sentence), values.collect())
                 }
-                MessagePart::OfOlderRelease(english) => self.render_older(english, marking),
             };
         }
         text
-    }
-
-    /// The text of an older release, as far as its parts can be guessed.
-    fn render_older(&self, english: &str, marking: Marking) -> String {
-        let mut lines = Vec::new();
-        for line in english.split('\n') {
-            let catalog = self.catalog();
-            let translated = catalog.and_then(|catalog| older_release::translated(line, catalog));
-            let text = translated.as_deref().unwrap_or(line);
-            lines.push(if older_release::is_advice(line) {
-                marking.command(text)
-            } else {
-                marking.plain(text)
-            });
-        }
-        lines.join("\n")
     }
 
     /// The translation of an English text, if there is one.

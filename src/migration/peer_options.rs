@@ -5,18 +5,14 @@
 
 use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
-use crate::core::host_facts::contact::Ability;
 use crate::core::pause::MaxPause;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::DomuName;
 use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::migration::wire;
 use crate::msg;
 use std::str::FromStr;
 
@@ -37,31 +33,17 @@ fn of_request(max_pause: Option<MaxPause>, ignore: &[Check], wire: WireOptions) 
     }
 }
 
-/// The words for the peer: the toolstack's options, and ours as far as its version knows them.
+/// The words for the peer: the toolstack's options, and ours.
 pub(super) fn write(
     context: Context<'_>,
     host_state: &HostState,
     there: &DomuSnapshot,
     ignored: &[Check],
 ) -> Vec<String> {
-    let (typed, domu, peer) = (context.migrate_flags, &there.domu, there.capabilities());
+    let (typed, domu) = (context.migrate_flags, &there.domu);
     let toolstack_words = toolstack_options(context, host_state, domu);
     let max_pause = typed.max_pause.or(max_pause_of_entry(host_state, domu));
-    let mut flags = of_request(max_pause, ignored, typed.wire);
-    if !peer.supports(Ability::MaxPause) {
-        flags.max_pause = None;
-        if max_pause.and_then(MaxPause::limit).is_some() {
-            wire::warn_of_older_version(context, &there.host, "max-pause");
-        }
-    }
-    if !peer.supports(Ability::IgnoreOnReverse) {
-        flags.ignore.clear();
-        warn_of_older_ignore(context, &host_state.host, there, ignored);
-    }
-    // `fetch` warns of these, when the migration begins.
-    if !peer.supports(Ability::FramedStream) {
-        flags.wire = WireOptions::default();
-    }
+    let flags = of_request(max_pause, ignored, typed.wire);
     [toolstack_words, flags.arguments()].concat()
 }
 
@@ -122,25 +104,6 @@ fn max_pause_of_entry(host_state: &HostState, domu: &DomuName) -> Option<MaxPaus
     migrate_options::written_max_pause(&entry.options)?
         .parse()
         .ok()
-}
-
-/// Warns that the peer cannot be told to ignore a check. For the CPU check that needs no warning,
-/// because such a version does not compare CPUs.
-fn warn_of_older_ignore(
-    context: Context<'_>,
-    to: &HostName,
-    there: &DomuSnapshot,
-    ignored: &[Check],
-) {
-    if let Some(check) = ignored.iter().find(|check| **check != Check::Cpu) {
-        let domu = &there.domu;
-        let command = format!("{} --ignore {check}", OwnCommand::Migrate { domu, to });
-        context.warn(msg!(
-            "Warning: the xen-migrate of {} is too old for reverse --ignore.\n  {}",
-            there.host,
-            Advice::If(msg!("it refuses"), command).on(&there.host)
-        ));
-    }
 }
 
 #[cfg(test)]

@@ -1,25 +1,19 @@
 //! Runs a command such as `recover` on another host, and prints its messages here.
 
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::HostName;
+use crate::core::words::exit::{CommandResult, Exit};
 use crate::host::context::Context;
-use crate::msg;
 use crate::peer::PeerError;
 use crate::system::console::RedirectedConsole;
 use crate::system::{Console, To};
 use std::cell::RefCell;
 
-/// Has `host` run a command, and returns its exit code.
+/// Has another host run a command, and returns its exit code.
 ///
 /// `request` sends the request, and writes what the host prints to the console that it is given.
 /// Progress is shown at once. The other lines are held back until the exit code tells whether they
-/// are output or errors. `by_hand` is the same command for a person to type there, which is advised
-/// if the host's release does not know the request.
+/// are output or errors.
 pub(crate) fn run_on(
     context: Context<'_>,
-    host: &HostName,
-    by_hand: Advice,
     request: impl Fn(&dyn Console) -> Result<i32, PeerError>,
 ) -> CommandResult {
     let printed: RefCell<Vec<String>> = RefCell::default();
@@ -36,10 +30,6 @@ pub(crate) fn run_on(
                 context.console.say(to, line);
             }
             Ok(Exit::from_code(code))
-        }
-        Err(error) if error.is_unknown_request() => {
-            let text = msg!("{} has an older xen-migrate.", host);
-            Err(Failure::new(Exit::Refused, text).with_advice(by_hand.on(host)))
         }
         Err(error) => Err(error.into_failure_of_change()),
     }

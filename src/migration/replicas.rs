@@ -334,7 +334,7 @@ fn shows_a_resync(replica: &Replica) -> bool {
 }
 
 /// Warns of each connected disk whose data generation is unknown. That is a failure, unless the
-/// reason is that the disk's host has an older release or does not answer.
+/// reason is that the disk's host does not answer.
 fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     let uncompared = domu.uncompared_disks();
     if uncompared.is_empty() {

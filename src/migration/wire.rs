@@ -5,17 +5,15 @@
 //! * `ssh … receive DOMU`: xl writes straight to ssh.
 //! * `PROGRAM send-stream … -- ssh … receive DOMU`: the stream passes through this program,
 //!   which can compress it, limit its bandwidth and keep a limit on the guest's pause. A compressed
-//!   stream is sent in *frames*, which an older target does not understand.
+//!   stream is sent in *frames*.
 //!
 //! The functions at the end warn of options that have no effect, and report how much was sent.
 
 use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
-use crate::core::host_facts::contact::Ability;
 use crate::core::protocol;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::wire::WireTotals;
 use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::{WireAbilities, WireTotals};
 use crate::core::words::event::Event;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
@@ -35,8 +33,8 @@ pub struct XlTransport<'a> {
     /// The shared resources of the domU, which `send-stream` checks on this host before the
     /// handover.
     pub shared: &'a [&'a ResourceName],
-    /// The abilities of the target. `None`: it has an older version.
-    pub abilities: Option<WireAbilities>,
+    /// The target's processor has instructions for AES.
+    pub target_has_aes: bool,
 }
 
 impl XlTransport<'_> {
@@ -50,16 +48,10 @@ impl XlTransport<'_> {
     pub(super) fn command_with_pause_limit(
         &self,
         context: Context<'_>,
-        mut options: WireOptions,
+        options: WireOptions,
         pause_limit: Option<TransportPauseLimit>,
     ) -> String {
         let system = context.system;
-        if !self.abilities.is_some_and(|target| target.frames) {
-            if options.compress == Some(Compression::Always) {
-                warn_of_older_version(context, self.to, "compress");
-            }
-            options.compress = Some(Compression::Never);
-        }
         let has_frames = options.compress != Some(Compression::Never);
 
         let mut words = Vec::new();
@@ -72,7 +64,7 @@ impl XlTransport<'_> {
         if needs_send_stream {
             words.extend([system.own_executable(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
-            if has_frames && self.abilities.is_some_and(|target| target.zstd) {
+            if has_frames {
                 words.push("--zstd".to_string());
             }
             words.extend(
@@ -88,9 +80,8 @@ impl XlTransport<'_> {
             words.push("--".to_string());
         }
         words.push("ssh".to_string());
-        // Prefer an AES cipher if this processor has instructions for it, unless the target's is
-        // known to lack them.
-        if system.has_aes() && self.abilities.is_none_or(|target| target.aes) {
+        // Prefer an AES cipher if both processors have instructions for it.
+        if system.has_aes() && self.target_has_aes {
             words.extend(ssh::prefer_aes(system, self.to));
         }
         let control_socket = None;
@@ -128,28 +119,11 @@ pub(super) fn warn_that_option_has_no_effect(context: Context<'_>, option: &str)
     context.warn_asker(text);
 }
 
-/// Warns of the options of `reverse` that the host which sends the domU is too old for.
-pub(super) fn warn_of_older_source(context: Context<'_>, source: &DomuSnapshot) {
-    if !source.capabilities().supports(Ability::FramedStream) {
-        for name in options_needing_send_stream(context.migrate_flags.wire) {
-            warn_of_older_version(context, &source.host, name);
-        }
-    }
-}
-
 /// The names of the options that a plain stream does not fulfil.
 fn options_needing_send_stream(options: WireOptions) -> impl Iterator<Item = &'static str> {
     let compress = (options.compress == Some(Compression::Always)).then_some("compress");
     let bwlimit = options.limit().map(|_| "bwlimit");
     compress.into_iter().chain(bwlimit)
-}
-
-pub(super) fn warn_of_older_version(context: Context<'_>, host: &HostName, option: &str) {
-    context.warn(msg!(
-        "Warning: {} has no effect, because {} has an older xen-drbd.",
-        option,
-        host
-    ));
 }
 
 /// Reports to `-v` and `--json` what went over the wire.
@@ -197,12 +171,6 @@ mod tests {
     use crate::system::fake::FakeSystem;
     use std::cell::RefCell;
 
-    const CURRENT: Option<WireAbilities> = Some(WireAbilities {
-        frames: true,
-        aes: true,
-        zstd: true,
-    });
-
     #[derive(Default)]
     struct Text(RefCell<String>);
 
@@ -213,11 +181,7 @@ mod tests {
     }
 
     /// The transport to such a target with these options, and the warnings.
-    fn command(
-        system: &FakeSystem,
-        abilities: Option<WireAbilities>,
-        typed: &str,
-    ) -> (String, String) {
+    fn command(system: &FakeSystem, target_has_aes: bool, typed: &str) -> String {
         let text = Text::default();
         let environment = Environment::default();
         let context = Context::new(system, &text, &environment);
@@ -228,70 +192,51 @@ mod tests {
             domu: &"web".parse().unwrap(),
             checks: &ReceiveChecks::default(),
             shared: &[],
-            abilities,
+            target_has_aes,
         };
         let settings = settings::read(context, SettingsFile::Migrate);
-        let command = transport.command(context, typed.or(settings.wire));
-        (command, text.0.take())
+        transport.command(context, typed.or(settings.wire))
     }
 
     #[test]
-    fn only_a_target_that_announces_frames_gets_them() {
+    fn only_a_compressed_stream_has_frames() {
         let system = FakeSystem::new();
-        let (framed, _) = command(&system, CURRENT, "");
+        let framed = command(&system, true, "");
         assert!(
             framed.starts_with("xen-drbd send-stream --zstd -- ssh "),
             "{framed}"
         );
         assert!(framed.ends_with(" receive web stream=frames"), "{framed}");
-        for (abilities, typed, warns) in [
-            (None, "", false),
-            (None, "compress always", true),
-            (CURRENT, "compress never", false),
-        ] {
-            let (plain, text) = command(&system, abilities, typed);
-            assert!(
-                plain.starts_with("ssh ") && plain.ends_with(" receive web"),
-                "{plain}"
-            );
-            assert_eq!(text.contains("beta has an older xen-drbd"), warns);
-        }
+        let plain = command(&system, true, "compress never");
+        assert!(
+            plain.starts_with("ssh ") && plain.ends_with(" receive web"),
+            "{plain}"
+        );
     }
 
     #[test]
-    fn only_a_target_that_announces_zstd_gets_it() {
-        let with_lz4 = CURRENT.map(|it| WireAbilities { zstd: false, ..it });
-        let (framed, _) = command(&FakeSystem::new(), with_lz4, "compress always");
-        let sender = "xen-drbd send-stream --compress=always -- ssh ";
-        assert!(framed.starts_with(sender), "{framed}");
-    }
-
-    #[test]
-    fn the_limit_of_the_settings_holds_for_an_older_target_unless_it_is_lifted() {
+    fn the_limit_of_the_settings_holds_without_compression_unless_it_is_lifted() {
         let system =
             FakeSystem::new().file(SettingsFile::Migrate.path(), "\u{feff}bwlimit = 50M\r\n");
-        let (limited, _) = command(&system, None, "");
+        let limited = command(&system, true, "compress never");
         let sender = "xen-drbd send-stream --compress=never --bwlimit=50M -- ssh ";
         assert!(
             limited.starts_with(sender) && limited.ends_with(" receive web"),
             "{limited}"
         );
-        assert!(command(&system, None, "bwlimit 0").0.starts_with("ssh "));
+        assert!(command(&system, true, "compress never\nbwlimit 0").starts_with("ssh "));
     }
 
     #[test]
     fn aes_is_preferred_unless_the_target_lacks_it_or_the_operator_chooses() {
-        let prefers = |system, abilities| {
-            command(&system, abilities, "")
-                .0
-                .contains("Ciphers=aes128-gcm")
+        let prefers = |system, target_has_aes| {
+            command(&system, target_has_aes, "").contains("Ciphers=aes128-gcm")
         };
-        let without_aes = CURRENT.map(|it| WireAbilities { aes: false, ..it });
-        assert!(prefers(FakeSystem::new(), CURRENT));
-        assert!(!prefers(FakeSystem::new(), without_aes));
+        assert!(prefers(FakeSystem::new(), true));
+        assert!(!prefers(FakeSystem::new(), false));
         assert!(prefers(
             FakeSystem::new().file(ssh::SSH_CONFIG, "Port 2222\n"),
-            None
+            true
         ));
         let with_config = |for_beta: &str| {
             let shown = |config: &str| format!("ssh -F {config} -l root -G -- beta");
@@ -300,7 +245,7 @@ mod tests {
                 .answers(&shown(ssh::SSH_CONFIG), 0, for_beta, "")
                 .answers(&shown("none"), 0, "ciphers a,b\n", "")
         };
-        assert!(prefers(with_config("ciphers a,b\n"), CURRENT));
-        assert!(!prefers(with_config("ciphers aes256-ctr\n"), CURRENT));
+        assert!(prefers(with_config("ciphers a,b\n"), true));
+        assert!(!prefers(with_config("ciphers aes256-ctr\n"), true));
     }
 }

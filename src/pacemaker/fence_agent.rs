@@ -140,7 +140,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     } else if survivor.is_some() {
         to_read.extend(table.ways_of(&us));
     }
-    let has_silent_switch = !guard.read(&to_read).iter().all(WayReading::has_answered);
+    guard.read(&to_read);
     let answered_at = system.clock();
     let mut readings = guard.read(&ways);
     if has_power(&readings) == Some(false) {
@@ -162,7 +162,6 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
         follows_failure: failed_fence(host)
             .known(system)
             .is_some_and(|it| it.is_recent(now)),
-        has_silent_switch,
     };
     if let Some(first_host) = survivor {
         let data = guard::own_data(system)?;

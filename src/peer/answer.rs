@@ -2,8 +2,8 @@
 //!
 //! An answer is one line of standard output: the name of the protocol, a space, and JSON.
 
-use super::release;
 use super::text::make_printable;
+use super::version::{self, Unsupported};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::fencing::DataState;
 use crate::core::fleet::WitnessedGuests;
@@ -17,7 +17,7 @@ use crate::core::words::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
 
 /// The answer to a [`RequestKind`](crate::core::protocol::RequestKind), whose variants the comments
-/// below name. Released versions read the JSON, so its keys must not change.
+/// below name. The keys of its JSON are a part of the protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Answer {
@@ -88,35 +88,32 @@ impl Answer {
 
     /// The answer as it is printed for the host that has asked.
     pub fn line(&self) -> String {
-        // `check` of release 0.1.0 warns of a peer whose inventory shows any other version of
-        // xen-drbd. So the true version is moved to a key that 0.1.0 does not read.
-        let json = if let Answer::Survey(_) = self {
-            let mut answer = serde_json::to_value(self).unwrap_or_default();
-            release::hide_version(&mut answer);
-            answer.to_string()
-        } else {
-            serde_json::to_string(self).unwrap_or_default()
-        };
+        let json = serde_json::to_string(self).unwrap_or_default();
         format!("xen-migrate/{PROTOCOL} {json}")
     }
 }
 
-/// Reads the JSON of an answer. It is read as plain values first, so that control characters can be
-/// replaced in all of its texts, and the version that [`Answer::line`] has moved can be put back.
-pub(super) fn parse_answer(json: &str) -> Option<Answer> {
-    let mut answer = serde_json::from_str(json).ok()?;
+/// Reads a line of the protocol. `None`: it is no answer. It is read as plain values first, so that
+/// control characters can be replaced in all of its texts, and its version can be checked.
+pub(super) fn parse_answer(line: &str) -> Result<Option<Answer>, Unsupported> {
+    let Some((protocol, json)) = split_protocol(line) else {
+        return Ok(None);
+    };
+    let mut answer = serde_json::from_str(json).unwrap_or_default();
     make_printable(&mut answer);
-    release::restore_version(&mut answer);
-    serde_json::from_value(answer).ok()
+    version::check_answer(protocol, &mut answer)?;
+    Ok(serde_json::from_value(answer).ok())
 }
 
-/// The protocol with which a line begins, whatever its number: `xen-migrate/1`, `xen-migrate/2`.
-pub(super) fn protocol_of(line: &str) -> Option<&str> {
-    let word = line.split(' ').next()?;
-    word.strip_prefix("xen-migrate/")?
-        .parse::<u32>()
-        .ok()
-        .map(|_| word)
+/// The number of the protocol with which a line begins, as in `xen-migrate/1`, and the rest of the line.
+fn split_protocol(line: &str) -> Option<(u32, &str)> {
+    let (number, rest) = line.strip_prefix("xen-migrate/")?.split_once(' ')?;
+    Some((number.parse().ok()?, rest))
+}
+
+/// Whether the line is one of the protocol, whatever its number.
+pub(super) fn is_protocol_line(line: &str) -> bool {
+    split_protocol(line).is_some()
 }
 
 #[cfg(test)]
@@ -126,8 +123,8 @@ mod tests {
     #[test]
     fn an_answer_cannot_write_over_the_screen() {
         let text = "\u{1b}]0;x\u{7}\u{9b}2J\r\u{8}\\u001b\\ é\n\"";
-        let answer = serde_json::json!({ "refused": text }).to_string();
+        let answer = Answer::Refused(text.to_string()).line();
         let shown = "?]0;x??2J??\\u001b\\ é\n\"".to_string();
-        assert_eq!(parse_answer(&answer), Some(Answer::Refused(shown)));
+        assert_eq!(parse_answer(&answer), Ok(Some(Answer::Refused(shown))));
     }
 }

@@ -4,7 +4,6 @@
 //! command, such as a migration, has none. `run_long_command` in `follow.rs` prints its messages on
 //! `console` as they come, and returns its exit code.
 
-use super::exchange::reason_of_older_peer;
 use super::{Answer, PeerError, PeerFault, RemoteHost};
 use crate::core::action::Action;
 use crate::core::drbd::outdating::OutdateRequest;
@@ -60,7 +59,7 @@ impl RemoteHost<'_> {
         };
         let mut why = match reason {
             Some(reason) => reason.to_message(),
-            None => reason_of_older_peer(&text),
+            None => Message::plain(text),
         };
         if !done.is_empty() {
             let describe = |word: String| match Action::from_request_word(&word) {
@@ -74,8 +73,7 @@ impl RemoteHost<'_> {
     }
 
     /// Asks the peer to clean up after a migration that `xl` calls successful, and calls `work`
-    /// meanwhile. Returns the peer's snapshot after the cleanup. An older peer does not know the
-    /// request, and is only inspected.
+    /// meanwhile. Returns the peer's snapshot after the cleanup.
     pub fn finish_migration(
         &self,
         domu: &DomuName,
@@ -86,23 +84,17 @@ impl RemoteHost<'_> {
             domu: domu.clone(),
             resources: resources.to_vec(),
         };
-        match self.snapshot(domu, kind, work) {
-            Err(error) if error.is_unknown_request() => self.inspect(domu, resources),
-            result => result,
-        }
+        self.snapshot(domu, kind, work)
     }
 
-    /// Marks the peer's data of a resource as outdated, and returns its state afterwards. An older
-    /// peer does not know the request, and is only asked for the state.
+    /// Marks the peer's data of a resource as outdated, and returns its state afterwards.
     pub fn outdate(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
         let kind = RequestKind::Outdate {
             resource: resource.clone(),
         };
-        match self.ask(kind, 30) {
-            Ok(Answer::Data(state)) => Ok(state),
-            Ok(other) => Err(self.unexpected(&other)),
-            Err(error) if error.is_unknown_request() => self.data_state(resource),
-            Err(error) => Err(error),
+        match self.ask(kind, 30)? {
+            Answer::Data(state) => Ok(state),
+            other => Err(self.unexpected(&other)),
         }
     }
 
@@ -135,8 +127,7 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// Ends the peer's declaration that a host is dead. This needs no way for an older peer: a
-    /// release that does not know the request keeps no such declarations either.
+    /// Ends the peer's declaration that a host is dead.
     pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
         match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
             Answer::Ended(0) => Ok(()),
@@ -175,13 +166,13 @@ impl RemoteHost<'_> {
             domu: domu.clone(),
             options: options.to_vec(),
         };
-        self.run_long_command(console, domu, kind, meanwhile)
+        self.run_long_command(console, kind, meanwhile)
     }
 
     /// Has the peer run `reverse`, which brings the domU back to the peer from wherever it is.
     pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         let kind = RequestKind::Reverse { domu: domu.clone() };
-        self.run_long_command(console, domu, kind, &mut || ())
+        self.run_long_command(console, kind, &mut || ())
     }
 
     /// Has the peer recover an interrupted migration between it and this host, which the peer has
@@ -192,13 +183,13 @@ impl RemoteHost<'_> {
         domu: &DomuName,
     ) -> Result<i32, PeerError> {
         let kind = RequestKind::RecoverMigration { domu: domu.clone() };
-        self.run_long_command(console, domu, kind, &mut || ())
+        self.run_long_command(console, kind, &mut || ())
     }
 
     /// Has the peer run `recover` for the domU. Unlike with `recover_migration`, this host need not
     /// have taken part in the migration.
     pub(crate) fn recover(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         let kind = RequestKind::Recover { domu: domu.clone() };
-        self.run_long_command(console, domu, kind, &mut || ())
+        self.run_long_command(console, kind, &mut || ())
     }
 }

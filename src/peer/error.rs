@@ -2,7 +2,6 @@
 //! request may have changed something there, and whether it is worth repeating.
 
 use crate::core::migration::precheck::Objection;
-use crate::core::protocol;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{Exit, Failure};
@@ -30,6 +29,8 @@ pub enum PeerFault {
     Unreachable(SshFailure),
     /// The peer has refused the request, and changed nothing.
     Refused,
+    /// The peer is alive and has changed nothing, but what it knows is unknown here.
+    UnsupportedVersion,
     /// An action failed, but it or others before may have changed something.
     Failed,
     /// The answer is not one of this protocol.
@@ -65,7 +66,7 @@ impl PeerError {
             _ if self.is_silence() => msg!("{} is unreachable ({})", host, detail),
             PeerFault::Unreachable(_) => msg!("cannot connect to {}: {}", host, detail),
             PeerFault::Refused => msg!("{} refused: {}", host, detail),
-            PeerFault::Failed => msg!("{}: {}", host, detail),
+            PeerFault::UnsupportedVersion | PeerFault::Failed => msg!("{}: {}", host, detail),
             PeerFault::Invalid => msg!(
                 "{} answered what xen-migrate does not understand: {}",
                 host,
@@ -115,9 +116,17 @@ impl PeerError {
         }
     }
 
+    /// Whether the peer has read the request, and has not done it.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(
+            self.fault,
+            PeerFault::Refused | PeerFault::UnsupportedVersion
+        )
+    }
+
     /// Whether the request has certainly changed nothing on the peer.
     pub(crate) fn has_changed_nothing(&self) -> bool {
-        matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
+        (self.is_refusal() || matches!(self.fault, PeerFault::Unreachable(_)))
             && !self.follows_lost_attempt
     }
 
@@ -132,11 +141,6 @@ impl PeerError {
         }
         failure
     }
-
-    /// Whether the peer has an older version, which does not know the request.
-    pub(crate) fn is_unknown_request(&self) -> bool {
-        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail.english())
-    }
 }
 
 impl From<PeerError> for Failure {
@@ -144,7 +148,7 @@ impl From<PeerError> for Failure {
         let exit = match error.fault {
             PeerFault::Refused => Exit::Refused,
             PeerFault::Failed => Exit::Failed,
-            PeerFault::Unreachable(_) => Exit::Unreachable,
+            PeerFault::Unreachable(_) | PeerFault::UnsupportedVersion => Exit::Unreachable,
             // This exit code promises that nothing was changed. After these two faults that is only
             // certain for a request that just reads. The caller of any other request uses
             // `into_failure_of_change`.

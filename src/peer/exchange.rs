@@ -8,12 +8,12 @@
 //! failed attempt counts as `Unreachable` only if it has certainly not arrived, and as `Lost` if
 //! that is in doubt.
 
-use super::answer::{parse_answer, protocol_of};
+use super::answer::{is_protocol_line, parse_answer};
 use super::ssh::{self, SshFailure};
 use super::text::{connection_error, last_lines};
+use super::version::Unsupported;
 use super::{Answer, PeerError, PeerFault, RemoteHost, printable, reason, retry};
 use crate::core::protocol::{self, RequestKind};
-use crate::core::snapshot::PROTOCOL;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
@@ -52,7 +52,7 @@ impl RemoteHost<'_> {
             error.follows_lost_attempt = earlier_loss.is_some();
             // A refusal promises that nothing was changed. But an attempt whose connection was lost
             // may have been done, so the caller gets the error of that attempt.
-            if error.fault == PeerFault::Refused {
+            if error.is_refusal() {
                 return Err(earlier_loss.unwrap_or(error));
             }
             if error.fault != PeerFault::Lost || self.system.clock() >= until {
@@ -72,19 +72,18 @@ impl RemoteHost<'_> {
         output: Result<Output, CallError>,
     ) -> Result<Answer, PeerError> {
         let output = output.map_err(|error| self.call_error(error))?;
-        let prefix = format!("xen-migrate/{PROTOCOL} ");
         let lines = output.stdout.lines().filter(|line| !line.trim().is_empty());
         let (answer_lines, other_lines): (Vec<&str>, Vec<&str>) =
-            lines.partition(|line| line.starts_with(&prefix));
+            lines.partition(|line| is_protocol_line(line));
         let answer = match answer_lines[..] {
-            [line] => parse_answer(&line[prefix.len()..]),
+            [line] => parse_answer(line).map_err(|it| self.unsupported(&it))?,
             _ => None,
         };
         let Some(answer) = answer else {
             return Err(match output.status {
                 // 255 is ssh's own exit code, or the program on the peer was killed.
                 ExitStatus::Exit(255) | ExitStatus::Signal(_) => self.ssh_error(&output),
-                ExitStatus::Exit(_) => self.not_an_answer(&output, &other_lines),
+                ExitStatus::Exit(_) => self.not_an_answer(&output),
             });
         };
         if let Answer::Refused(text) = &answer {
@@ -104,15 +103,23 @@ impl RemoteHost<'_> {
 
 // The errors.
 impl RemoteHost<'_> {
-    /// The error for a refusal. The answer has its reason only as English `text`. A newer peer also
+    /// The error for a refusal. The answer has its reason only as English `text`. The peer also
     /// prints it on standard error, in a form that can be translated here.
     fn refusal(&self, text: &str, stderr: &str) -> PeerError {
+        if protocol::is_not_understood(text) {
+            return self.unsupported(&Unsupported::Request);
+        }
         let translatable = stderr.lines().rev().find_map(reason::of_line);
-        let mut why = translatable.unwrap_or_else(|| reason_of_older_peer(text).into());
+        let mut why = translatable.unwrap_or_else(|| Message::plain(text).into());
         PeerError {
             advice: why.advice.pop().map(|it| it.on(&self.host)),
             ..self.error_with_message(PeerFault::Refused, why.what)
         }
+    }
+
+    fn unsupported(&self, sign: &Unsupported) -> PeerError {
+        let message = sign.describe(&self.us, &self.host);
+        self.error_with_message(PeerFault::UnsupportedVersion, message)
     }
 
     /// The error for an ssh that has failed.
@@ -138,13 +145,7 @@ impl RemoteHost<'_> {
     }
 
     /// The error for output that is no answer of this protocol.
-    fn not_an_answer(&self, output: &Output, lines: &[&str]) -> PeerError {
-        if let Some(other) = lines.iter().find_map(|line| protocol_of(line)) {
-            return self.invalid(&format!(
-                "it speaks {other}, this xen-migrate speaks xen-migrate/{PROTOCOL}: install the \
-                 same version on both Dom0s"
-            ));
-        }
+    fn not_an_answer(&self, output: &Output) -> PeerError {
         // xen-drbd is not installed there, or authorized_keys runs another program for the key.
         let text = format!("{} {}", output.stdout.trim(), output.stderr.trim());
         let text = format!("{} ({})", shortened(text.trim(), 160), output.status);
@@ -191,9 +192,7 @@ impl RemoteHost<'_> {
     }
 
     fn error(&self, fault: PeerFault, text: String) -> PeerError {
-        // The text may quote ssh's command line. That has the request, which may contain a whole
-        // config. The config is left out of the error.
-        self.error_with_message(fault, Message::plain(protocol::without_config(&text)))
+        self.error_with_message(fault, Message::plain(text))
     }
 
     pub(super) fn error_with_message(&self, fault: PeerFault, text: Message) -> PeerError {
@@ -205,10 +204,4 @@ impl RemoteHost<'_> {
             follows_lost_attempt: false,
         }
     }
-}
-
-/// Makes a message of a reason that has come as English text only. If the text quotes a config from
-/// the request, that is removed.
-pub(super) fn reason_of_older_peer(text: &str) -> Message {
-    Message::of_older_release(protocol::without_config(text))
 }

@@ -2,8 +2,7 @@
 //!
 //! The lines that come from ssh are of four kinds:
 //!
-//! * Messages for the operator. A newer peer *tags* each with what it is, such as a warning or a
-//!   step. For an older peer that is guessed from the text.
+//! * Messages for the operator. The peer *tags* each with what it is, such as a warning or a step.
 //! * Lines of the protocol: the *answer* with the exit code, and the reason of a failure in a form
 //!   that can be translated here.
 //! * The peer's *refusal* of the request.
@@ -11,60 +10,40 @@
 //!
 //! Only the first kind is printed as it comes.
 
-use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
-use crate::core::host_facts::contact::Ability;
-use crate::core::protocol::{REFUSAL_PREFIX, Request, RequestKind, without_source_location};
+use super::{Answer, PeerError, RemoteHost, is_protocol_line, lines, reason, retry};
+use crate::core::protocol::{REFUSAL_PREFIX, RequestKind, without_source_location};
 use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
 
 impl RemoteHost<'_> {
-    /// Runs the command on the peer, and returns its exit code. It asks for tagged lines, and
-    /// repeats the request without that if the peer is too old. `meanwhile` is called at least
-    /// once a second while the command runs.
+    /// Runs the command on the peer without a time limit, prints its lines as they come, and returns
+    /// its exit code. `meanwhile` is called at least once a second while the command runs.
     pub(super) fn run_long_command(
         &self,
         console: &dyn Console,
-        domu: &DomuName,
         kind: RequestKind,
         meanwhile: &mut dyn FnMut(),
     ) -> Result<i32, PeerError> {
         let mut request = self.request(kind);
-        request.wants_tags = self.may_have(Ability::TaggedLines);
-        match self.run_long_request(console, domu, &request, meanwhile) {
-            Err(error) if request.wants_tags && error.is_unknown_request() => {
-                request.wants_tags = false;
-                self.run_long_request(console, domu, &request, meanwhile)
-            }
-            ended => ended,
-        }
-    }
-
-    /// Sends a request without a time limit, prints the peer's lines as they come, and returns its
-    /// exit code.
-    fn run_long_request(
-        &self,
-        console: &dyn Console,
-        domu: &DomuName,
-        request: &Request,
-        meanwhile: &mut dyn FnMut(),
-    ) -> Result<i32, PeerError> {
-        let mut call = self.ssh_call(request);
+        request.wants_tags = true;
+        let mut call = self.ssh_call(&request);
         call.limit = None;
         let mut filter = PeerLineFilter::default();
         let mut on_event = |event: ProgramEvent<'_>| {
             if let ProgramEvent::Line(line) = event
                 && filter.passes(line)
             {
-                self.print_peer_line(console, domu, request, line);
+                let line = printable(line);
+                let (to, text) = lines::split_tag(&line);
+                console.say(to, text);
             }
             meanwhile();
             // A signal does not end ssh: the migration would go on there, unseen.
             Flow::Continue
         };
         let answer = self.read_answer(retry::watch(self.system, &call, &mut on_event));
-        let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
+        let is_refused = matches!(&answer, Err(error) if error.is_refusal());
         // The failure is printed now, in this host's language. The reason of a refusal is not: it
         // is returned as the error.
         if !is_refused && let Some(failure) = filter.failure {
@@ -75,24 +54,6 @@ impl RemoteHost<'_> {
         match answer? {
             Answer::Ended(code) => Ok(code),
             other => Err(self.unexpected(&other)),
-        }
-    }
-
-    /// Prints a message of the peer as the kind of line that it is there.
-    fn print_peer_line(
-        &self,
-        console: &dyn Console,
-        domu: &DomuName,
-        request: &Request,
-        line: &str,
-    ) {
-        let line = printable(line);
-        if request.wants_tags {
-            let (to, text) = lines::split_tag(&line);
-            console.say(to, text);
-        } else {
-            let to = lines::classify_untagged(&line, domu, &[&self.host, &self.us]);
-            console.say(to, &line);
         }
     }
 }
@@ -114,7 +75,7 @@ impl PeerLineFilter {
         if self.failure.is_some() {
             return false;
         }
-        if protocol_of(line).is_some() {
+        if is_protocol_line(line) {
             self.failure = reason::of_line(line).map(|it| it.what);
             self.is_inside_refusal = false;
             return false;

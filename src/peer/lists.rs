@@ -2,7 +2,6 @@
 //! sent through standard input, because other processes could read them in a command line.
 
 use super::{Answer, PeerError, RemoteHost};
-use crate::core::host_facts::contact::{Ability, PeerCapabilities};
 use crate::core::protocol::RequestKind;
 use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
 use crate::core::words::names::DomuName;
@@ -23,17 +22,14 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// Reads the peer's receipt for a list. `None`: it takes no lists. It has either answered so,
-    /// or its release does not know the request.
+    /// Reads the peer's receipt for a list. `None`: it takes no lists.
     pub(crate) fn read_list_receipt(
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Option<ListReceipt>, PeerError> {
-        match self.read_answer(output) {
-            Ok(Answer::ListReceipt(receipt)) => Ok(receipt),
-            Ok(other) => Err(self.unexpected(&other)),
-            Err(error) if error.is_unknown_request() => Ok(None),
-            Err(error) => Err(error),
+        match self.read_answer(output)? {
+            Answer::ListReceipt(receipt) => Ok(receipt),
+            other => Err(self.unexpected(&other)),
         }
     }
 
@@ -45,30 +41,15 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// Stores a copy of a domU's config on the peer. An older peer cannot read it from standard
-    /// input, and gets it as a part of the request.
-    pub(crate) fn store_config(
-        &self,
-        capabilities: PeerCapabilities,
-        domu: &DomuName,
-        text: Vec<u8>,
-    ) -> Result<(), PeerError> {
-        let domu = domu.clone();
-        let answer = if capabilities.supports(Ability::Lists) {
-            let length = text.len();
-            let call = Call {
-                stdin: Input::Bytes(text),
-                ..self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
-            };
-            let mut no_work_meanwhile = || ();
-            self.ask_with_call(&call, &mut no_work_meanwhile)?
-        } else {
-            self.ask(
-                RequestKind::TakeConfigInRequest { domu, text },
-                REQUEST_SECONDS,
-            )?
+    /// Stores a copy of a domU's config on the peer.
+    pub(crate) fn store_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
+        let (domu, length) = (domu.clone(), text.len());
+        let call = Call {
+            stdin: Input::Bytes(text),
+            ..self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
         };
-        match answer {
+        let mut no_work_meanwhile = || ();
+        match self.ask_with_call(&call, &mut no_work_meanwhile)? {
             Answer::Ended(0) => Ok(()),
             other => Err(self.unexpected(&other)),
         }

@@ -8,8 +8,8 @@
 //!   lists and configs.
 //! * Sending one: `exchange` runs the call and reads its output, `follow` prints the messages of a
 //!   long command as they come, and `retry` tries again if sshd turns the connection away.
-//! * What comes back: `answer`, `reason` and `lines` are the formats, `release` adapts an answer to
-//!   the first release, `text` prepares it for a person, and `error` has the [`PeerError`].
+//! * What comes back: `answer`, `reason` and `lines` are the formats, `version` says which hosts
+//!   are too old or too new, `text` prepares it for a person, and `error` has the [`PeerError`].
 //! * ssh itself: `ssh` has its arguments and its errors. `addresses`, `failed_login` and
 //!   `root_login` help to set up the key, and `other_addresses` looks for a host that seems dead.
 
@@ -27,19 +27,19 @@ pub(crate) mod other_addresses;
 pub(crate) mod passed_command;
 mod queries;
 pub(crate) mod reason;
-mod release;
+#[cfg(test)]
+pub(crate) mod released;
 pub(crate) mod retry;
 pub(crate) mod root_login;
 pub(crate) mod root_program;
 pub(crate) mod ssh;
 mod text;
+pub(crate) mod version;
 
-use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::protocol::{MAX_REQUEST_BYTES, Request, RequestKind};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::system::{Call, System};
-use answer::protocol_of;
-use std::cell::Cell;
+use answer::is_protocol_line;
 use std::path::Path;
 use std::time::Duration;
 pub(crate) use text::make_printable;
@@ -62,8 +62,6 @@ pub struct RemoteHost<'a> {
     pub host: HostName,
     /// ssh's control socket, if the requests share a connection.
     socket: Option<String>,
-    /// The peer's release, which is known from its first snapshot on.
-    release: Cell<Option<Release>>,
 }
 
 /// Closes the shared connection, if ssh has opened one.
@@ -86,7 +84,6 @@ impl<'a> RemoteHost<'a> {
             us: us.clone(),
             host: host.clone(),
             socket: None,
-            release: Cell::new(None),
         }
     }
 
@@ -144,14 +141,6 @@ impl<'a> RemoteHost<'a> {
             rest = later;
         }
         calls
-    }
-
-    /// Whether it is worth trying a request that needs this ability: the peer's release has it, or
-    /// is not known yet.
-    fn may_have(&self, ability: Ability) -> bool {
-        self.release
-            .get()
-            .is_none_or(|release| release.supports(ability))
     }
 }
 

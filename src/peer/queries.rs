@@ -78,21 +78,16 @@ impl RemoteHost<'_> {
     }
 
     /// Asks for a short snapshot, which is enough to begin a `reverse`, and calls `work` meanwhile.
-    /// An older peer does not know that request, and is then asked for a full snapshot.
     pub(crate) fn inspect_briefly(
         &self,
         domu: &DomuName,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
         let kind = RequestKind::ShortSnapshot { domu: domu.clone() };
-        match self.snapshot(domu, kind, work) {
-            Err(error) if error.is_unknown_request() => self.inspect(domu, &[]),
-            result => result,
-        }
+        self.snapshot(domu, kind, work)
     }
 
-    /// Sends a request whose answer is a snapshot of `domu`, and calls `work` meanwhile. It also
-    /// remembers the release that the snapshot shows.
+    /// Sends a request whose answer is a snapshot of `domu`, and calls `work` meanwhile.
     pub(super) fn snapshot(
         &self,
         domu: &DomuName,
@@ -101,7 +96,6 @@ impl RemoteHost<'_> {
     ) -> Result<DomuSnapshot, PeerError> {
         match self.ask_with_call(&self.build_call(kind, 90), work)? {
             Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
-                self.release.set(Some(snapshot.capabilities().release));
                 // In JSON, a field that the peer has not read is just empty. Mark it as
                 // `NotRequested`, so that nobody takes it for known to be empty.
                 Ok(snapshot.with_omitted_fields_marked())
@@ -160,7 +154,7 @@ impl RemoteHost<'_> {
         output: Result<Output, CallError>,
     ) -> Result<Inventory, PeerError> {
         match self.read_answer(output)? {
-            Answer::Survey(inventory) => Ok(inventory.without_service_domains()),
+            Answer::Survey(inventory) => Ok(*inventory),
             other => Err(self.unexpected(&other)),
         }
     }

@@ -1,8 +1,7 @@
 //! The reason for a refusal or a failure, as one line of JSON. A host prints it before the English
 //! text, so that the host that asked gets the message in its parts and can translate it.
 //!
-//! It is a line of the protocol on standard error. Released versions look for the answer only on
-//! standard output, and show no line of the protocol, so they ignore it.
+//! It is a line of the protocol on standard error, so it is neither taken for the answer nor shown.
 
 use super::text::make_printable;
 use crate::core::snapshot::PROTOCOL;
@@ -11,8 +10,7 @@ use crate::core::words::stored_note::{StoredMessage, StoredNote};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The line that carries this reason: `xen-migrate/1 {"reason":...}`. Releases before 0.8.0 ignore
-/// the key with its advice.
+/// The line that carries this reason: `xen-migrate/1 {"reason":...}`.
 pub(crate) fn line(reason: &Note) -> String {
     let mut json = json!({ "reason": StoredMessage::of(&reason.what) });
     if !reason.advice.is_empty() {
@@ -37,14 +35,14 @@ pub(super) fn of_line(line: &str) -> Option<Note> {
 mod tests {
     use super::*;
     use crate::msg;
-    use crate::peer::{Answer, protocol_of};
+    use crate::peer::{Answer, is_protocol_line};
 
     #[test]
     fn a_reason_arrives_with_its_parts_and_without_control_characters() {
         let sent = line(&msg!("DRBD {} is down", "web\u{1b}").into());
         let expected = msg!("DRBD {} is down", "web?");
         assert_eq!(of_line(&sent).unwrap().what.parts(), expected.parts());
-        assert!(protocol_of(&sent).is_some(), "released versions hide it");
+        assert!(is_protocol_line(&sent), "it is not shown");
         assert_eq!(of_line(&Answer::Ended(3).line()), None);
     }
 }

@@ -8,6 +8,7 @@ use crate::core::words::names::{HostName, unique};
 use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
 use crate::peer::ssh::{SshFailure, changed_host_key_advice};
+use crate::peer::version::{Unsupported, check_release};
 use crate::system::{Call, CallError, Console, Input, Output, System, shortened};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -36,6 +37,7 @@ pub(crate) struct FirstContact<'a> {
 pub(crate) fn first_step<'a>(
     system: &'a dyn System,
     console: &dyn Console,
+    us: &HostName,
     host: &HostName,
     program: Option<&String>,
     step: &impl RootStep,
@@ -50,7 +52,14 @@ pub(crate) fn first_step<'a>(
         ]),
     };
     for program in programs {
-        let output = login.run_first(console.is_interactive(), |it| step_call(it, &program, step));
+        // No report names its version. One login serves for both, and the first step only reads.
+        let with_version = format!("{program} --version && {program}");
+        let output = login.run_first(console.is_interactive(), |it| {
+            step_call(it, &with_version, step)
+        });
+        if let Ok(output) = &output {
+            check_version(output).map_err(|it| it.describe(us, host))?;
+        }
         if let Ok(Output { stderr, .. }) = &output
             && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
         {
@@ -66,6 +75,15 @@ pub(crate) fn first_step<'a>(
         }
     }
     Err(msg!("xen-drbd is not installed there, or needs --program"))
+}
+
+fn check_version(output: &Output) -> Result<(), Unsupported> {
+    // Root's shell may print something first.
+    let mut versions = output
+        .stdout
+        .lines()
+        .filter_map(|line| line.strip_prefix("xen-migrate "));
+    versions.next_back().map_or(Ok(()), check_release)
 }
 
 /// The command has only a checked path in it. All other data is on standard input.
@@ -113,7 +131,6 @@ pub(crate) fn read_report<R: DeserializeOwned>(
             "/root/.ssh/authorized_keys"
         ),
         Some(255) | None => msg!("root's own ssh does not work: {}", printed),
-        Some(2) => msg!("it has an older xen-migrate; upgrade it first"),
         Some(_) => msg!("{} ({})", printed, output.status),
     })
 }

@@ -7,7 +7,6 @@
 //! [`sync`] does this for `check --sync`, and also brings the domU's stop mark up to date.
 
 use crate::core::host_facts::asked::IfRequested;
-use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit_config;
@@ -21,7 +20,7 @@ use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::placement;
-use crate::host::store::{config_copies, domu_lists};
+use crate::host::store::config_copies;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -41,18 +40,6 @@ pub(crate) fn store_from_stdin(
         return Err(msg!("the config has arrived incomplete"));
     }
     store_config(context, peer, domu, bytes)
-}
-
-/// Stores the config that an older release has sent, and discards that peer's list. An older
-/// release sends no lists, so any list here is from before a downgrade, and is out of date.
-pub(crate) fn store_from_older_peer(
-    context: Context<'_>,
-    peer: &HostName,
-    domu: &DomuName,
-    bytes: Vec<u8>,
-) -> Result<(), Message> {
-    store_config(context, peer, domu, bytes)?;
-    domu_lists::discard_received(context.system, peer)
 }
 
 /// Stores a peer's config as a copy, if the peer may send it. If the operator has a file for the
@@ -96,7 +83,7 @@ pub(crate) fn send_to(
     address: &HostName,
 ) -> Result<(), PeerError> {
     if here.should_send_config_to(there)
-        && let Some(config_here) = transmit(system, here, there, address)?
+        && let Some(config_here) = transmit(system, here, address)?
     {
         there.config = IfRequested::Known(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
@@ -113,7 +100,6 @@ pub(crate) fn send_to(
 fn transmit<'a>(
     system: &dyn System,
     here: &'a DomuSnapshot,
-    there: &DomuSnapshot,
     address: &HostName,
 ) -> Result<Option<&'a ConfigSnapshot>, PeerError> {
     let Some(config_here) = here.config.found() else {
@@ -122,11 +108,7 @@ fn transmit<'a>(
     let Ok(text) = system.read(Path::new(&config_here.path)) else {
         return Ok(None);
     };
-    RemoteHost::new(system, &here.host, address).store_config(
-        there.capabilities(),
-        &here.domu,
-        text,
-    )?;
+    RemoteHost::new(system, &here.host, address).store_config(&here.domu, text)?;
     Ok(Some(config_here))
 }
 
@@ -156,8 +138,8 @@ fn sync_config(
         // The peer has a file of the operator that differs. That stays its config, so only its note
         // of the last config that it has received changes.
         Some(ConfigUpdate::Offer) => {
-            let sent = transmit(system, here, there, &peer.host)?;
-            there.notes.get_or_insert_default().config = sent.map(|config_here| ReceivedConfig {
+            let sent = transmit(system, here, &peer.host)?;
+            there.notes.config = sent.map(|config_here| ReceivedConfig {
                 from: here.host.clone(),
                 since: Moment::from(system.now()),
                 digest: config_here.digest.clone(),
@@ -174,8 +156,7 @@ fn sync_config(
     Ok(())
 }
 
-/// Gives the newer stop mark to the host that has an older one, or none. A peer whose release does
-/// not know that request gets nothing.
+/// Gives the newer stop mark to the host that has an older one, or none.
 fn sync_stop_mark(
     system: &dyn System,
     peer: &RemoteHost<'_>,
@@ -184,13 +165,11 @@ fn sync_stop_mark(
 ) -> Result<(), Message> {
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
         placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
-        here.notes.get_or_insert_default().mark = Some(mark.clone());
-    } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
-        && there.capabilities().supports(Ability::Lifecycle)
-    {
+        here.notes.mark = Some(mark.clone());
+    } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark())) {
         peer.request_lifecycle(&here.domu, &LifecycleRequest::Mark(mark.clone()))
             .map_err(|error| error.message())?;
-        there.notes.get_or_insert_default().mark = Some(mark.clone());
+        there.notes.mark = Some(mark.clone());
     }
     Ok(())
 }

@@ -69,7 +69,7 @@ fn tell(
             Err(why) if why.is_transient() => {}
             // Without the resource there is nothing to outdate, but its volume may be left.
             Ok(false) => (former.is_told, former.needs_outdating) = (true, false),
-            // One that refuses, as an older release does, is not asked each minute.
+            // One that refuses is not asked each minute.
             Ok(true) | Err(_) => former.is_told = true,
         }
     }

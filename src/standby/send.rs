@@ -29,7 +29,7 @@ use crate::host::act::connections::resume::resume_dark_links;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::cut_links;
-use crate::host::left_behind::{self, Disks, older_releases, own_notes};
+use crate::host::left_behind::{self, Disks, own_notes};
 use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
@@ -163,9 +163,7 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
         return Ok(());
     }
     let drbd = before.drbd.clone().with_current_replicas(system);
-    let told = answers
-        .iter()
-        .map(|it| (&it.host, older_releases::in_inventory(it)));
+    let told = answers.iter().map(|it| (&it.host, it.left_behind.clone()));
     drbd.disks(system, &before.host).learn(told);
     for there in &answers {
         cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
@@ -359,7 +357,7 @@ fn handle_answer(
             receipt.unmentioned_domus.retain(is_unknown);
             Ok(DeliveryResult::Received(receipt))
         }
-        // The host takes no lists, because it has an older release or `xm`. Then it sends none
+        // The host takes no lists, because it has `xm`. Then it sends none
         // either, and a list that it once sent here would never be updated.
         Ok(None) => {
             domu_lists::discard_received(system, host)?;

@@ -7,7 +7,7 @@
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::Domu;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
@@ -60,7 +60,7 @@ pub(crate) fn start_with_answered_hosts(
     domu: &DomuName,
     cause: StartCause,
     trust_quorum: bool,
-    answered_hosts: &[DomuOnHost<'_>],
+    answered_hosts: &[&HostName],
 ) -> CommandResult<i32> {
     let system = context.system;
     // This waits for other starts on this host. Later ones are shown the text while they wait.

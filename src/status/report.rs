@@ -163,7 +163,7 @@ impl ProblemReport {
         } else {
             Severity::Warning
         };
-        if problem.kind() == ProblemKind::Rename {
+        if problem.kind == ProblemKind::Rename {
             self.renames.push(self.problems.len());
         }
         let note = Note::new(problem.what.clone(), fix);

@@ -174,11 +174,7 @@ pub(crate) fn run_beside(
 
 /// Makes an [`Output`] of the status of a program, its standard output and its standard error.
 pub(crate) fn output(status: process::ExitStatus, out: Vec<u8>, err: Vec<u8>) -> Output {
-    // An answer can have megabytes: it is copied only if it is not UTF-8.
-    let text = |bytes| {
-        String::from_utf8(bytes)
-            .unwrap_or_else(|why| String::from_utf8_lossy(why.as_bytes()).into_owned())
-    };
+    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     Output {
         status: match (status.code(), status.signal()) {
             (Some(code), _) => ExitStatus::Exit(code),

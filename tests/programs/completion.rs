@@ -121,7 +121,7 @@ const TYPED: [(&str, &str); 14] = [
     ("xen-migrate --toolstack ", "xl xm"),
     ("xen-migrate rec", "recover"),
     ("xen-drbd-auto explain ", "mail web"),
-    ("xen-drbd-auto force-start --reason burnt w", "web"),
+    ("xen-migrate failover --reason burnt w", "web"),
 ];
 
 #[test]

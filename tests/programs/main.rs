@@ -15,7 +15,6 @@ mod growth;
 mod help;
 mod lab;
 mod lab_sandbox;
-mod older_peer;
 mod processes;
 mod queries;
 mod samples;

@@ -5,7 +5,6 @@ use clap::{Command, CommandFactory};
 use sim::Lab;
 use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;
 use xen_drbd::cli::xen_migrate::XenMigrateCli;
-use xen_drbd::core::words::message::Message;
 use xen_drbd::messages::Language;
 
 /// The sentence of each `msg!`, after the name of its file.
@@ -104,25 +103,6 @@ fn a_peers_refusal_is_french() {
     let text = shown("xen-migrate reverse my-domu-1");
     assert!(text.contains("my-domu-1 ne peut pas migrer"), "{text}");
     assert!(!text.contains("Cannot") && !text.contains('{'), "{text}");
-}
-
-#[test]
-fn the_text_of_an_older_release_keeps_its_names_commands_and_foreign_text() {
-    let french = Language::french();
-    for (stored, shown) in [
-        ("running", "running"),
-        ("DRBD running is down", "DRBD running est arrêté"),
-        ("memory is not free", "memory is not free"),
-        (
-            "If web should run: xen-migrate failover web --reason 'stopped on b'",
-            "Si web doit tourner\u{a0}: xen-migrate failover web --reason 'stopped on b'",
-        ),
-    ] {
-        let message = Message::of_older_release(stored);
-        assert_eq!(french.text(&message), shown);
-        assert_eq!(Language::english().text(&message), stored);
-        assert_eq!(french.text(&Message::plain(stored)), stored);
-    }
 }
 
 fn assert_all_translated(missing: &[String]) {

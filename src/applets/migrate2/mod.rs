@@ -157,8 +157,7 @@ fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
         // These are logged later: a list only if it has changed, and a command in its own words.
         RequestKind::TakeList | RequestKind::Run(_) => {}
         _ => {
-            // A config may contain passwords.
-            let shown = protocol::without_config(&request.to_string());
+            let shown = request.to_string();
             let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
             context
                 .system
@@ -261,10 +260,6 @@ fn answer(
         }
         (RequestKind::Lifecycle { domu, request }, Some(peer)) => {
             lifecycle::serve::answer(context, peer, &domu, &request)?
-        }
-        (RequestKind::TakeConfigInRequest { domu, text }, Some(peer)) => {
-            standby::configs::store_from_older_peer(context, peer, &domu, text)?;
-            Answer::Ended(0)
         }
         (RequestKind::TakeConfig { domu, length }, Some(peer)) => {
             standby::configs::store_from_stdin(context, peer, &domu, length)?;

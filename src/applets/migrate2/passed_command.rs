@@ -21,6 +21,7 @@ use crate::messages::Language;
 use crate::msg;
 use crate::peer::make_printable;
 use crate::peer::passed_command::OutputLine;
+use crate::peer::version;
 use crate::system::{Console, LockSignal, System, To, quoted, shortened};
 
 /// How many commands can be cancelled at a time. Each holds one of so many locks, because the file
@@ -94,9 +95,10 @@ fn read_survey(system: &dyn System) -> Result<Vec<Inventory>, Message> {
     let mut json = serde_json::from_slice(&input).unwrap_or_default();
     make_printable(&mut json);
     let mut survey: Vec<Inventory> = serde_json::from_value(json).unwrap_or_default();
+    survey.retain(|inventory| version::is_supported(&inventory.version));
     for inventory in &mut survey {
         // The answer was about the peer's key. In a cluster, each host also reports on all keys.
-        let readiness = inventory.cluster.iter().flat_map(|it| &it.readiness);
+        let readiness = inventory.cluster.iter().map(|it| &it.readiness);
         let mut narrow_keys = readiness.flat_map(|it| &it.narrow_keys);
         inventory.accepts_commands = !narrow_keys.any(|host| host.same_host(&us));
     }

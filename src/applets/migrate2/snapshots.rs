@@ -35,7 +35,7 @@ pub(super) fn snapshot_before_reverse(
         .is_some_and(|entry| entry.is_visiting_from(peer));
     // Without a migration key this host cannot inspect the peer. The peer then checks the migration
     // itself, for which it needs the full snapshot.
-    if is_visitor && here.running_domain().is_some() && !here.capabilities().is_keyless() {
+    if is_visitor && here.running_domain().is_some() && !here.has_no_key {
         return Ok(here);
     }
     full_snapshot(context, domu, &[])

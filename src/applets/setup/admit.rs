@@ -29,7 +29,7 @@ pub(super) struct AdmittedHost {
     pub from: Vec<IpAddr>,
     /// Its host keys that root has accepted where `setup ALL` is typed.
     pub host_keys: Vec<String>,
-    /// All host keys that it has. Releases before 0.6.0 do not tell.
+    /// All host keys that it has.
     #[serde(default)]
     pub present_host_keys: Vec<String>,
     /// It was admitted, and its login was denied all the same. A line that works keeps its

@@ -290,7 +290,8 @@ impl<'a> FleetSetup<'a> {
         let Context {
             system, console, ..
         } = self.context;
-        let contact = first_step(system, console, name, program, &SetupStep::Describe)?;
+        let us = hostname::host(system)?;
+        let contact = first_step(system, console, &us, name, program, &SetupStep::Describe)?;
         if contact.output.as_ref().map_or(true, is_silence) {
             self.silent_hosts.push(name.clone());
         }

@@ -62,7 +62,7 @@ pub(super) enum SetupStep {
     /// The same for a host that has reported `denied_by`, after its lines were mended. Only this
     /// step looks into a denial, because sshd locks out a host that keeps failing.
     TestAgain(Vec<HostName>),
-    /// Drop the keys of these hosts. Releases before 0.7.0 do not know this.
+    /// Drop the keys of these hosts.
     Retire(Vec<HostName>),
     /// Ask the switches for these hosts.
     AskSwitches(Vec<HostName>),
@@ -267,4 +267,10 @@ fn test(
     report.notes = init::restore_if_blank(context, &mut fleet)?;
     standby::send::sync_after_command(context);
     Ok(())
+}
+
+#[test]
+fn the_released_steps_and_reports_stay() {
+    crate::peer::released::assert_reads_and_writes::<SetupStep>("setup-step");
+    crate::peer::released::assert_reads_and_writes::<StepReport>("setup-report");
 }

@@ -21,7 +21,6 @@ mod visitors;
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::combined_exit;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName};
@@ -291,5 +290,5 @@ fn bring_home(
     }
     let peer = RemoteHost::new(context.system, us, home);
     let request = |console: &dyn Console| peer.reverse(console, domu);
-    run_on(context, home, OwnCommand::Reverse(domu).as_fix(), request)
+    run_on(context, request)
 }

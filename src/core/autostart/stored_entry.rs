@@ -19,7 +19,7 @@ pub(super) struct StoredEntry {
     unchanged_seconds: u64,
     /// The outcome, with its evidence as English text.
     outcome: StartOutcome,
-    /// The parts of that evidence. Releases before 0.4.0 drop them when they write the file.
+    /// The parts of that evidence. A file of a release before 0.4.0 lacks them.
     #[serde(default)]
     note: Option<StoredNote>,
 }
@@ -84,7 +84,7 @@ mod tests {
         json.as_object_mut().unwrap().remove("note");
         let read: DecisionEntry = serde_json::from_value(json).unwrap();
         assert_eq!(read, entry);
-        let older = MessagePart::OfOlderRelease("DRBD web is down".to_string());
+        let older = MessagePart::Plain("DRBD web is down".to_string());
         assert_eq!(read.outcome.evidence().what.parts(), [older]);
     }
 }

@@ -60,7 +60,7 @@ pub(crate) struct ClusterConfig {
     pub has_watchdog: bool,
     /// Only for a pair with a watchdog.
     pub qdevice: Option<Qdevice>,
-    /// Only with a qdevice. Releases up to 0.7 know only the long times.
+    /// Only with a qdevice. A cluster that was set up before 0.8.0 has the long times.
     pub has_short_times: bool,
 }
 

@@ -9,7 +9,7 @@
 //! | doubtful | turn 2 | turn 3 |
 //! | old | never | never |
 //!
-//! Whatever they find, they never have the same turn. Version 0.5.0 always takes the first row.
+//! Whatever they find, they never have the same turn.
 
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
@@ -27,9 +27,6 @@ const TURN: Duration = Duration::from_secs(15);
 const SLOW_TURN: Duration = Duration::from_secs(45);
 
 const FIRST_DOUBTFUL_TURN: u32 = 2;
-
-/// Version 0.5.0 waits this much longer for a silent switch, which must not use up its lead.
-const LAG_OF_OLDER_AGENT: Duration = Duration::from_secs(10);
 
 /// What a host of a pair could go on with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +94,6 @@ pub(crate) struct Attempt {
     /// 0 where only one side can have a quorum.
     pub turn: u32,
     pub follows_failure: bool,
-    pub has_silent_switch: bool,
 }
 
 impl Attempt {
@@ -105,8 +101,6 @@ impl Attempt {
     pub(crate) fn wait(&self) -> Duration {
         if self.follows_failure || self.turn >= FIRST_DOUBTFUL_TURN {
             SLOW_TURN * (self.turn + 1)
-        } else if self.has_silent_switch && self.turn > 0 {
-            LAG_OF_OLDER_AGENT + TURN * self.turn
         } else {
             TURN * self.turn
         }
@@ -122,7 +116,6 @@ mod tests {
         let attempt = Attempt {
             turn: data.turn(is_first_host),
             follows_failure,
-            has_silent_switch: false,
         };
         attempt.wait().as_secs()
     }
@@ -133,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn current_data_has_the_turns_of_0_5_0() {
+    fn current_data_waits_one_turn_at_most() {
         assert_eq!(seconds(Current, true, false), 0);
         assert_eq!(seconds(Current, false, false), 15);
     }

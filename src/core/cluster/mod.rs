@@ -48,22 +48,20 @@ pub struct ClusterReport {
     /// It has given no status in time, and may be running all the same.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_unresponsive: bool,
-    /// `None` before version 0.7.0.
-    pub daemons: Option<daemons::Daemons>,
+    pub daemons: daemons::Daemons,
     /// The hosts for which its power-tab.txt has a switch.
     pub switched_hosts: Vec<HostName>,
-    /// `None` from version 0.5.0.
-    pub readiness: Option<Readiness>,
+    pub readiness: Readiness,
     /// See [`unattended::is_protected`].
     pub unprotected: Vec<ResourceName>,
     pub fences: Vec<FenceRecord>,
-    /// Pacemaker's fencer on this host does not list all fence devices. 0.5.0 does not check that.
+    /// Pacemaker's fencer on this host does not list all fence devices.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_fence_device: bool,
 }
 
 impl ClusterReport {
     pub(crate) fn corosync(&self) -> Option<&daemons::CorosyncView> {
-        self.daemons.as_ref()?.corosync.as_ref()
+        self.daemons.corosync.as_ref()
     }
 }

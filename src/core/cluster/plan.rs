@@ -25,9 +25,9 @@ pub(crate) struct MemberFacts {
     /// sbd is enabled or runs, without a disk.
     pub uses_sbd: bool,
     pub has_softdog: bool,
-    /// `None` from 0.5.0.
+    /// `None` in the answer to a step that only asks for the membership. So is `watchdog_seconds`.
     pub watchdog_device: Option<WatchdogDevice>,
-    /// In sbd's settings, or 0. `None` up to 0.7, which always sets the long time.
+    /// In sbd's settings, or 0.
     pub watchdog_seconds: Option<u32>,
     pub has_qdevice_program: bool,
     /// For a qdevice.
@@ -92,11 +92,6 @@ impl ClusterWish {
 }
 
 impl MemberFacts {
-    /// 0.5.0 knows none of the steps that were added since.
-    pub(crate) fn is_of_older_release(&self) -> bool {
-        self.watchdog_device.is_none()
-    }
-
     pub(crate) fn our_config(&self) -> Option<ClusterConfig> {
         ClusterConfig::parse(self.corosync_conf.as_deref()?)
     }
@@ -154,11 +149,10 @@ impl ClusterFacts {
             obstacles.push(text.into());
             return Err(obstacles);
         };
-        let with_long_watchdog = self.hosts_where(|facts| facts.watchdog_seconds.is_none());
         let config = ClusterConfig {
             members: self.members(&installed, &first_link),
             has_watchdog,
-            has_short_times: qdevice.is_some() && with_long_watchdog.is_empty(),
+            has_short_times: qdevice.is_some(),
             qdevice,
         };
         if config.qdevice.is_some() {
@@ -169,12 +163,6 @@ impl ClusterFacts {
         }
         if self.needs_restart(&config) || self.qdevice_to_enrol_with(wish, &config).is_some() {
             obstacles.extend(self.other_resources_would_stop());
-            // Such a host cannot end its sbd, which the restart could make reset it.
-            obstacles.extend(self.note_for(
-                |facts| is_pair && !has_watchdog && facts.has_sbd && facts.is_of_older_release(),
-                msg!("it has an older xen-migrate; upgrade it first"),
-                None,
-            ));
         }
         if obstacles.is_empty() {
             Ok(config)
@@ -189,10 +177,10 @@ impl ClusterFacts {
         let differs =
             |facts: &MemberFacts| facts.corosync_conf != text || facts.key_digest != *digest;
         // sbd starts and stops only with Corosync, and reads its settings only then.
-        let is_wrong_time = |seconds| config.has_watchdog && seconds != config.watchdog_seconds();
         let has_wrong_sbd = |facts: &MemberFacts| {
-            (!facts.is_of_older_release() && facts.uses_sbd != config.has_watchdog)
-                || facts.watchdog_seconds.is_some_and(is_wrong_time)
+            facts.uses_sbd != config.has_watchdog
+                || (config.has_watchdog
+                    && facts.watchdog_seconds != Some(config.watchdog_seconds()))
         };
         digest.is_none()
             || self
@@ -271,11 +259,6 @@ impl ClusterFacts {
         obstacles
     }
 
-    fn older_releases(&self) -> Option<Note> {
-        let what = msg!("it has an older xen-migrate; upgrade it first");
-        self.note_for(MemberFacts::is_of_older_release, what, None)
-    }
-
     pub(crate) fn hosts_where(&self, is_meant: impl Fn(&MemberFacts) -> bool) -> Vec<HostName> {
         let meant = self.0.iter().filter(|(_, facts)| is_meant(facts));
         meant.map(|(host, _)| host.clone()).collect()
@@ -330,9 +313,9 @@ impl ClusterFacts {
     }
 
     fn obstacles_to_qdevice(&self, config: &ClusterConfig) -> Vec<Note> {
-        let mut notes = Vec::from_iter(self.older_releases());
+        let mut notes = Vec::new();
         notes.extend(self.note_for(
-            |facts| !facts.has_qdevice_program && !facts.is_of_older_release(),
+            |facts| !facts.has_qdevice_program,
             msg!("corosync-qdevice is not installed"),
             Some(advice_to_install("corosync-qdevice")),
         ));
@@ -633,23 +616,6 @@ mod tests {
         install(&mut grown, &before);
         let after = grown.plan(&ClusterWish::default()).unwrap();
         assert!(after.has_watchdog && after.qdevice.is_none());
-    }
-
-    #[test]
-    fn one_older_host_keeps_the_long_times_for_both() {
-        let wish = ClusterWish {
-            qdevice: Some(Qdevice {
-                host: "q".parse().unwrap(),
-                address: [192, 0, 2, 9].into(),
-                pair_id: 1,
-            }),
-            ..ClusterWish::default()
-        };
-        let mut facts = fleet(&["a", "b"]);
-        facts.0[0].1.watchdog_seconds = Some(20);
-        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 45);
-        facts.0[1].1.watchdog_seconds = Some(20);
-        assert_eq!(facts.plan(&wish).unwrap().watchdog_wait(), 34);
     }
 
     #[test]

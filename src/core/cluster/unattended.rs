@@ -30,10 +30,10 @@ pub struct FenceRecord {
     /// The failovers that this host has run, and that have left something undone.
     pub failed_attempts: u32,
     pub next_attempt: Moment,
-    /// What has come of this host's last failover. 0.5.0 has none.
+    /// What has come of this host's last failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<FailoverResult>,
-    /// The obstacles in that result, for and from a host with 0.5.0.
+    /// The obstacles in that result, as protocol 1 has them.
     #[serde(rename = "complaints", with = "as_paragraphs")]
     pub obstacles_as_text: Vec<Message>,
 }

@@ -176,6 +176,7 @@ fn parse_entry(
     line_number: u32,
     line: &str,
 ) -> Result<TableEntry, Vec<Fault>> {
+    plain_text::check_has_no_nul(line, line_number).map_err(|fault| vec![fault])?;
     let mut faults = Vec::new();
     let mut add_fault = |column: u32, what: Message, expected: Message| {
         faults.push(Fault::new(line_number, column, what, expected));

@@ -1,11 +1,30 @@
-//! Reads the operator's text files in whatever encoding and with whatever line ends an editor has
-//! saved them, splits their lines into words, and finds what `xl` cannot read in a config.
+//! Reads the operator's text files with whatever line ends an editor has saved them, splits their
+//! lines into words, and finds what `xl` cannot read in a config.
 
 use crate::core::config::file_error::Fault;
+use crate::msg;
+use serde::{Deserialize, Serialize};
 
-/// Decodes UTF-8, UTF-16 or Latin-1, removes invisible characters, and makes all line ends `\n`.
+/// A file that is edited and written back. Each character stands for one byte, so comments keep
+/// their encoding.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FileText(pub String);
+
+impl FileText {
+    pub(crate) fn of_bytes(bytes: &[u8]) -> FileText {
+        FileText(bytes.iter().copied().map(char::from).collect())
+    }
+
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        self.0.chars().map(|c| c as u8).collect()
+    }
+}
+
+/// Decodes UTF-8, or what a byte-order mark names, removes invisible characters, and makes all line
+/// ends `\n`. An invalid byte, as of a comment in Latin-1, becomes U+FFFD.
 pub fn normalized_text(bytes: &[u8]) -> String {
-    let mut text = decoded(bytes);
+    let (text, _, _) = encoding_rs::UTF_8.decode(bytes);
+    let mut text = text.into_owned();
     text.retain(|c| !is_invisible(c));
     if text.contains('\r') {
         text.replace("\r\n", "\n").replace('\r', "\n")
@@ -14,36 +33,25 @@ pub fn normalized_text(bytes: &[u8]) -> String {
     }
 }
 
-fn decoded(bytes: &[u8]) -> String {
-    match bytes {
-        // The byte-order marks of UTF-16.
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Without a byte-order mark, a NUL in the first character shows UTF-16.
-        // No other encoding has NULs in a text.
-        [1..=255, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => text.trim_start_matches('\u{feff}').to_string(),
-            // Latin-1 has the same numbers as Unicode.
-            Err(_) => bytes.iter().map(|byte| char::from(*byte)).collect(),
-        },
-    }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
-    char::decode_utf16(units)
-        .map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER))
-        .collect()
-}
-
 /// Characters that come with text copied from a web page: zero-width spaces, direction marks.
 fn is_invisible(c: char) -> bool {
     matches!(
         c,
         '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2060}' | '\u{feff}'
     )
+}
+
+/// Refuses a line with a NUL, which no message could show.
+pub(crate) fn check_has_no_nul(line: &str, number: u32) -> Result<(), Fault> {
+    let Some(index) = line.chars().position(|c| c == '\0') else {
+        return Ok(());
+    };
+    Err(Fault::new(
+        number,
+        index as u32 + 1,
+        msg!("a NUL byte, as in UTF-16"),
+        "UTF-8",
+    ))
 }
 
 /// The words of a line, each with its column from 1 (in characters).
@@ -75,17 +83,15 @@ pub fn first_fault_for_xl(bytes: &[u8]) -> Option<Fault> {
     first_unreadable_character(&text).or_else(|| comment_without_line_end(&text))
 }
 
-/// Finds a carriage return, a sign of UTF-16, or, outside of comments, a character that is
+/// Finds a carriage return, a NUL as in UTF-16, or, outside of comments, a character that is
 /// invisible or only looks like a space.
 fn first_unreadable_character(text: &str) -> Option<Fault> {
     for (line, number) in text.split('\n').zip(1..) {
         let comment_start = line.chars().position(|c| c == '#').unwrap_or(usize::MAX);
         for (index, c) in line.chars().enumerate() {
-            // UTF-16 has a NUL in its first four bytes: the byte-order mark and one character.
-            let is_utf16 = c == '\0' && number == 1 && index < 4;
             let is_unicode_space = c.is_whitespace() && !c.is_ascii();
             let is_hidden_in_code = index < comment_start && (is_invisible(c) || is_unicode_space);
-            if c == '\r' || is_utf16 || is_hidden_in_code {
+            if c == '\r' || c == '\0' || is_hidden_in_code {
                 let what = format!("U+{:04X}, which an editor has left", u32::from(c));
                 let expected = "plain text, as dos2unix makes it";
                 return Some(Fault::new(number, index as u32 + 1, what, expected));

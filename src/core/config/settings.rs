@@ -9,6 +9,7 @@
 //! [`shell_value`] reads one value from such a file of another program, such as `xendomains`.
 
 use crate::core::config::file_error::{Fault, quoted};
+use crate::core::config::plain_text;
 use crate::core::pause::MaxPause;
 use crate::core::wire::options::WireOptions;
 use crate::core::words::advice::Advice;
@@ -119,6 +120,7 @@ impl SettingsFile {
         let Some(assignment) = Assignment::parse(line) else {
             return Ok(());
         };
+        plain_text::check_has_no_nul(line, number)?;
         // A name may also be written like an option: `--max-pause` is `MAX_PAUSE`.
         let name = assignment.name.trim_start_matches('-').replace('-', "_");
         let name = name.to_ascii_uppercase();
@@ -263,7 +265,6 @@ fn parse_pause(value: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::config::plain_text;
 
     fn read(file: SettingsFile, text: &str) -> (HostSettings, Vec<String>) {
         let (settings, faults) = file.parse(&plain_text::normalized_text(text.as_bytes()));

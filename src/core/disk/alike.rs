@@ -53,7 +53,7 @@ fn check_sectors(
     survey: &Survey,
 ) -> Result<(), Note> {
     let mut others = Vec::from_iter(job.sites.iter().filter(|site| site.host != new.host));
-    // A host of 0.6.0 does not tell its sizes, and then the replica that leaves stands in for it.
+    // Where the sizes of a host are not known, the replica that leaves stands in for it.
     let is_unknown = |site: &&Site| sector_sizes(job, site, number, survey).is_empty();
     if others.iter().any(is_unknown) {
         others.extend(job.leaving_site());

@@ -108,22 +108,16 @@ pub(super) fn settle_old_host(
     survey: &Survey,
 ) -> Result<(), Note> {
     let (resource, from) = (&job.resource, &relocation.from.host);
-    let Some(old) = survey
+    if survey
         .find(from)
-        .filter(|it| it.own_layout(resource).is_none())
-    else {
+        .is_none_or(|it| it.own_layout(resource).is_some())
+    {
         return Ok(());
-    };
+    }
     check_living_hosts_answer(job, survey)?;
     match permit(job, from, survey) {
         // That step may have ended before the kernel, or before its record.
-        Ok(permit) if old.can_rehearse => {
-            removal.loose_ends.push((from.clone(), permit.leave(None)))
-        }
-        Ok(_) if old.has_in_kernel(resource) => {
-            return Err(msg!("{} needs a newer xen-drbd for this.", from).into());
-        }
-        Ok(_) => {}
+        Ok(permit) => removal.loose_ends.push((from.clone(), permit.leave(None))),
         // The move cannot go on, and the rebuild keeps the old volumes in reserve.
         Err(_) if survey.is_cancelled(job) => {}
         Err(why) => return Err(Note::new(why.what, [OwnCommand::Disks.as_see()])),

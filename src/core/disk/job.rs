@@ -24,8 +24,8 @@ pub(crate) struct DiskJob {
     /// From the moves before this job.
     pub former_replicas: Vec<FormerReplica>,
     pub work: DiskWork,
-    /// The hosts note by themselves whether a growing needs a verify. 0.6.0 does not, and drops
-    /// this key.
+    /// The hosts note by themselves whether a growing needs a verify. A job that 0.6.0 has
+    /// saved lacks this key.
     #[serde(default)]
     pub is_watched: bool,
     /// What `--size +…` has asked for. `command` has the whole size, so it can be repeated safely.
@@ -59,7 +59,7 @@ pub(crate) struct AddedDisk {
 pub(crate) struct DiskImage {
     pub path: String,
     pub size: Size,
-    /// The time of a file's last change, or the uuid and the writes of a volume. 0.6.0 has none.
+    /// The time of a file's last change, or the uuid and the writes of a volume. A job of 0.6.0 has none.
     #[serde(default)]
     pub version: Option<String>,
 }
@@ -76,7 +76,7 @@ impl DiskImage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Relocation {
     pub from: Site,
-    /// It is the old host if none takes its place, a job that older releases refuse to go on with.
+    /// It is the old host if none takes its place.
     pub to: HostName,
     /// The replica has moved while its old host was dead, and only that host is left to clean up.
     pub is_cleanup: bool,

@@ -31,10 +31,9 @@ fn check_is_lost(job: &DiskJob, host: &HostDisks) -> Result<(), Note> {
     kept.retain(|it| volume_below(it, &host.host).is_ok_and(|name| host.volume(&name).is_some()));
     // A peer turns UpToDate beside a disk that was never attached, whatever that one has.
     let is_late = host.replica(resource).is_some_and(|it| it.has_late_disk)
-        || (host.can_rehearse
-            && kept
-                .iter()
-                .any(|it| !host.sector_sizes.contains_key(&it.disk)));
+        || kept
+            .iter()
+            .any(|it| !host.sector_sizes.contains_key(&it.disk));
     let has_good_peer = host.links(resource).iter().any(|link| link.is_up_to_date());
     // A host that a move has left is known to be behind.
     let has_left = job.follows.is_some()

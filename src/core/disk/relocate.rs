@@ -5,13 +5,14 @@
 //! usually has no room for one more.
 
 use super::domus;
-use super::edit::{FileChange, FileText};
+use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
+use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{Replica, Role};
 use crate::core::words::advice::{Advice, Note};

@@ -91,12 +91,9 @@ impl Removal {
             let text = host.file(&layout.file).with_definition(resource, &remark);
             steps.push(DiskStep::WriteConf(host.change(&layout.file, text)?));
         }
-        if steps.is_empty() {
-            return Ok(());
-        } else if !host.can_rehearse {
-            return Err(msg!("{} needs a newer xen-drbd for this.", host.host).into());
+        if !steps.is_empty() {
+            self.steps.push((host.host.clone(), steps));
         }
-        self.steps.push((host.host.clone(), steps));
         Ok(())
     }
 

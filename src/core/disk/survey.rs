@@ -2,8 +2,9 @@
 
 use super::choose::prefer;
 use super::conf_text::statements;
-use super::edit::{FileChange, FileText};
+use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep};
+use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{
@@ -43,7 +44,7 @@ pub(crate) struct RunNotes {
     /// Each with the host that was to get them.
     pub sent_lists: BTreeSet<(u32, HostName)>,
     pub briefed: BTreeSet<u32>,
-    /// A verify is owed although no host may say so, because one has an older release.
+    /// A verify is owed although no host may say so, because the job was not watched.
     pub presumed_verifies: BTreeSet<u32>,
 }
 
@@ -63,9 +64,6 @@ pub(crate) struct HostDisks {
     pub former_replicas: Vec<FormerReplica>,
     pub has_migration_key: bool,
     pub is_in_cluster: bool,
-    /// Only 0.7 reads this.
-    #[serde(default)]
-    pub is_in_maintenance: bool,
     /// The path of `xen-drbd`, if the resources there should have its handlers.
     pub handler_program: Option<String>,
 
@@ -92,21 +90,17 @@ pub(crate) struct HostDisks {
     /// The last [`DiskStep::Fill`] that has ended here, by the id of its job.
     #[serde(default)]
     pub last_fills: BTreeMap<u32, DiskStep>,
-    /// The bytes of each growing volume that DRBD keeps off, by the id of its job. A host has this
-    /// from 0.8.0 on, with [`DiskStep::HoldSize`] and [`DiskStep::ResizeZeroed`].
-    #[serde(default)]
-    pub added_spaces: Option<BTreeMap<u32, Range<u64>>>,
+    /// The bytes of each growing volume that DRBD keeps off, by the id of its job.
+    pub added_spaces: BTreeMap<u32, Range<u64>>,
     /// The resources that were attached here while they grew.
     #[serde(default)]
     pub owed_verifies: Vec<ResourceName>,
     /// The TCP connections of each growing disk, by the id of its job.
     #[serde(default)]
     pub connections: BTreeMap<u32, BTreeSet<String>>,
-    /// It has at least 0.7.0. So it rehearses a plan, and knows [`DiskStep::NoteVerified`] and
-    /// [`DiskStep::RaiseResyncRate`].
-    #[serde(default)]
+    /// Always true. Protocol 1 has it, and only 0.9.0 reads it.
     pub can_rehearse: bool,
-    /// It has at least 0.8.0 and `xl`, so it takes lists and configs as steps.
+    /// It has `xl`, so it takes lists and configs as steps.
     #[serde(default)]
     pub takes_lists: bool,
     /// The files of drbd.conf and the table, by path.
@@ -118,7 +112,7 @@ pub(crate) struct HostDisks {
     pub paths_in_use: Vec<String>,
     /// The domUs whose home it is, or that it has in place of their home.
     pub kept_domus: Vec<DomuName>,
-    /// These two are read with them, for the commands that need them. 0.6.0 has neither.
+    /// These two are read with them, for the commands that need them.
     #[serde(default)]
     pub domus: Option<BTreeMap<DomuName, DomuRecords>>,
     #[serde(default)]
@@ -148,7 +142,6 @@ pub(crate) struct DataOfDisks {
     pub last_primaries: LastPrimaries,
     /// The hosts that have told it of their domUs.
     pub hosts_with_lists: Vec<HostName>,
-    /// 0.7.0 has none.
     #[serde(default)]
     pub watched_peers: Vec<WatchedPeer>,
 }
@@ -269,7 +262,7 @@ impl HostDisks {
     }
 
     pub(crate) fn added_space(&self, job: &DiskJob) -> Option<Range<u64>> {
-        self.added_spaces.as_ref()?.get(&job.id).cloned()
+        self.added_spaces.get(&job.id).cloned()
     }
 
     pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {
@@ -670,12 +663,11 @@ impl Survey {
         })
     }
 
-    /// Whether each host knows the steps for that, and finds its volume in sysfs.
+    /// Whether each host finds its volume in sysfs.
     pub(crate) fn can_zero_added_space(&self, job: &DiskJob) -> bool {
         job.sites_with_disks().all(|site| {
-            self.find(&site.host).is_some_and(|host| {
-                host.added_spaces.is_some() && host.sector_sizes.contains_key(&site.volumes[0].disk)
-            })
+            self.find(&site.host)
+                .is_some_and(|host| host.sector_sizes.contains_key(&site.volumes[0].disk))
         })
     }
 

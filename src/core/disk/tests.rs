@@ -1,25 +1,22 @@
 //! Refusals on facts that the simulated hosts cannot show.
 
-use super::cancel_move::settle_old_host;
 use super::checks::{check_hosts, check_layout};
 use super::domus::check_can_part;
-use super::edit::FileText;
 use super::grow;
-use super::job::{DiskJob, DiskWork, NextStep, Relocation};
+use super::job::{DiskJob, NextStep, Relocation};
 use super::new_replica::{await_resync, connect_tasks};
 use super::permit::{DiskCopy, Doubt, may_give_up};
 use super::plan::only_disk_called;
 use super::relocate::drop_old_peer;
-use super::removal::Removal;
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, busy_domu};
+use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
 use crate::core::drbd::{Connection, Disk, DrbdVersion};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::storage::superblock::Superblock;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::message::Message;
 use crate::core::words::size::Size;
 use serde_json::json;
 
@@ -47,6 +44,7 @@ fn host(name: &str) -> HostDisks {
         "never_written": [], "with_unused_metadata": [], "left_promoted": [],
         "groups": [], "volumes": [], "files": {}, "symlinks": [], "configs": [],
         "paths_in_use": [], "kept_domus": [], "busy_domus": [], "jobs": [],
+        "added_spaces": {}, "can_rehearse": true,
     });
     let mut host: HostDisks = serde_json::from_value(host).unwrap();
     host.version = Some(DrbdVersion::V84);
@@ -210,7 +208,7 @@ fn the_old_peer_is_not_dropped_while_it_is_connected() {
 }
 
 #[test]
-fn a_release_without_records_vouches_only_for_an_outdated_peer() {
+fn a_host_without_records_vouches_only_for_an_outdated_peer() {
     let (job, mut survey, beta) = (rebuild_on_beta(), pair(), host("beta").host);
     survey.hosts.pop();
     for (disk, doubt) in [
@@ -247,34 +245,6 @@ fn a_home_does_not_leave_during_a_migration() {
     };
     assert!(is_refused_as_busy(MigrationState::Leaving));
     assert!(!is_refused_as_busy(MigrationState::Away));
-}
-
-#[test]
-fn no_disk_is_taken_from_a_release_that_cannot_rehearse_that() {
-    let mut removal = Removal::new(Message::plain(""), &layout().name, 1);
-    let mut host = host("alpha");
-    host.in_kernel.names.insert("web".into());
-    assert!(removal.take_from(&host, Vec::new(), true).is_err());
-    host.can_rehearse = true;
-    assert!(removal.take_from(&host, Vec::new(), true).is_ok());
-}
-
-#[test]
-fn no_move_is_cancelled_while_such_a_release_has_the_old_replica_up() {
-    let (mut job, mut survey) = (rebuild_on_beta(), pair());
-    let relocation = Relocation {
-        from: job.sites[0].clone(),
-        to: host("gamma").host,
-        is_cleanup: false,
-        accepts_old_data: true,
-    };
-    job.sites[0].host = relocation.to.clone();
-    job.work = DiskWork::Move(relocation.clone());
-    survey.hosts[0].in_kernel.names.insert("web".into());
-    survey.hosts[1].replicas.push(healthy("web", "alpha"));
-    let mut removal = Removal::new(Message::plain(""), &job.resource, 1);
-    let refusal = settle_old_host(&job, &relocation, &mut removal, &survey).unwrap_err();
-    assert!(refusal.what.english().contains("needs a newer xen-drbd"));
 }
 
 #[test]

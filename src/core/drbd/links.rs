@@ -96,13 +96,11 @@ pub(crate) fn all_links<'a>(
 
 /// The hosts that a section of drbd.conf names.
 pub(crate) fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
-    // Snapshots of the first release have no `hosts`, and at most one `name`.
-    let names = if section.hosts.is_empty() {
-        section.name.as_slice()
-    } else {
-        &section.hosts
-    };
-    names.iter().filter_map(|name| name.parse().ok()).collect()
+    section
+        .hosts
+        .iter()
+        .filter_map(|name| name.parse().ok())
+        .collect()
 }
 
 impl<'a> DrbdLink<'a> {

@@ -33,8 +33,7 @@ pub enum OutdateKind {
     Older,
     /// The asker has saved its bid, so an equal replica yields too.
     Bid,
-    /// The asker's start has failed, and the replica that has yielded lacks no write. Releases before
-    /// 0.9.0 refuse this.
+    /// The asker's start has failed, and the replica that has yielded lacks no write.
     Unwritten,
 }
 

@@ -141,17 +141,17 @@ pub struct Replica {
     #[serde(rename = "strange")]
     pub unrecognized_line: Option<String>,
     /// The data generation from the metadata. Only commands that compare the disks of several hosts
-    /// read it, and only if [`Replica::may_have_hidden_mismatch`]. Older releases do not send it.
+    /// read it, and only if [`Replica::may_have_hidden_mismatch`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_generation: Option<DataGeneration>,
-    /// Its backing device has not appeared since the boot, and is still expected. Older releases do not tell.
+    /// Its backing device has not appeared since the boot, and is still expected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_late_disk: bool,
-    /// DRBD 8.4 has stopped trying to connect for want of its address. Older releases do not tell.
+    /// DRBD 8.4 has stopped trying to connect for want of its address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_given_up: bool,
     /// It lacks writes, and DRBD has not taken its `invalidate` yet. Its disks are given as
-    /// Inconsistent, whatever the kernel calls them. Older releases do not tell.
+    /// Inconsistent, whatever the kernel calls them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owes_full_resync: bool,
 }

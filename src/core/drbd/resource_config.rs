@@ -252,14 +252,13 @@ pub struct ConfiguredPeer {
     /// The protocol of the connection to it, if that is not `C`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
-    /// The connection has no `verify-alg`, so no online verify can run. Older releases do not tell.
+    /// The connection has no `verify-alg`, so no online verify can run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_verify_alg: bool,
     /// The peer has `disk none` for every volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub diskless: bool,
     /// The connection has `allow-remote-read no`, so DRBD 9 does not count the peer for a quorum.
-    /// Releases before 0.5.0 do not tell.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_vote: bool,
     /// The peer is diskless and has `tiebreaker no`, as the kernel shows since DRBD 9.3.1.

@@ -264,7 +264,7 @@ pub(crate) fn witness_doubts<'a>(
     let doubt = |why: String| msg!("{} may be up: {}", join(dead, ", "), why);
     let mut doubts = Vec::new();
     for (host, no_answer) in fleet.up_without_answer() {
-        if !has_host(dead, host) {
+        if !has_host(dead, host) && !no_answer.is_unsupported_version() {
             doubts.push((host, doubt(format!("{host}: {}", no_answer.in_one_line()))));
         }
     }

@@ -139,7 +139,9 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         ));
     }
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
-        if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {
+        if no_answer.is_unsupported_version() {
+            warnings.push(no_answer.describe_with_host(host));
+        } else if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {
             warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
         }
     }

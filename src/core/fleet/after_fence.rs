@@ -160,17 +160,8 @@ impl Fleet {
 
 /// What the record has beside the outcomes of domUs.
 fn other_obstacles(host: &HostName, record: &FenceRecord) -> Vec<Advice> {
-    let Some(result) = &record.result else {
-        return record
-            .obstacles_as_text
-            .iter()
-            .cloned()
-            .map(Advice::Do)
-            .collect();
-    };
-    result
-        .problems
-        .iter()
+    let problems = record.result.iter().flat_map(|result| &result.problems);
+    problems
         .flat_map(|problem| as_lines(problem.to_note(), host))
         .collect()
 }

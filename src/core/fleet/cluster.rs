@@ -112,15 +112,8 @@ impl Fleet {
     fn unchecked_members(&self) -> Vec<(Subject, Note)> {
         let mut problems = Vec::new();
         for inventory in self.inventories() {
-            let Some(report) = &inventory.cluster else {
-                continue;
-            };
-            if !inventory.read_errors.is_empty() {
+            if inventory.cluster.is_some() && !inventory.read_errors.is_empty() {
                 let what = msg!("its DRBD cannot be read, so it may not take over a domU");
-                problems.push((Subject::from(&inventory.host), what.into()));
-            }
-            if report.daemons.is_none() {
-                let what = msg!("its xen-drbd is too old to check Corosync and sbd; upgrade it");
                 problems.push((Subject::from(&inventory.host), what.into()));
             }
         }

@@ -59,9 +59,7 @@ impl Fleet {
 }
 
 fn problems_of_host(host: &HostName, report: &ClusterReport) -> Vec<Note> {
-    let Some(daemons) = &report.daemons else {
-        return Vec::new();
-    };
+    let daemons = &report.daemons;
     let see = |command: &str| [Advice::See(command.to_string()).on(host)];
     let mut notes = Vec::new();
     if let Some(why) = &daemons.state_folder_fault {

@@ -9,7 +9,6 @@ use super::location::Location;
 use super::namesakes::Namesake;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::host_facts::contact::Ability;
 use crate::core::placement::{DesiredState, HostRecords, Placement};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::notes::StopMark;
@@ -237,9 +236,8 @@ impl<'a> Domu<'a> {
             let mut configured = on_host.disks.iter().filter_map(|disk| disk.configured);
             let is_tiebreaker = configured.any(|resource| resource.has_diskless_volume());
             let could_start = on_host.has_config && !is_tiebreaker;
-            // An older release has no marks, and an unreadable mark may well be the latest.
-            let shows_its_mark =
-                on_host.release.supports(Ability::Lifecycle) && on_host.stop_mark_error.is_none();
+            // An unreadable mark may well be the latest.
+            let shows_its_mark = on_host.stop_mark_error.is_none();
             could_start && shows_its_mark && on_host.is_kept_off() != is_kept_off
         })
     }

@@ -70,6 +70,8 @@ pub enum NoAnswerKind {
     Mistyped,
     /// Something has responded: it gave an error, or is another host.
     Responded,
+    /// It is alive and can be a witness, but its version of xen-drbd is too old or too new.
+    UnsupportedVersion,
     /// A machine with another host key has responded. That ends no declaration of death.
     OtherMachine,
     /// Its sshd has denied the migration key.
@@ -304,13 +306,22 @@ impl Fleet {
         warnings
     }
 
-    /// The other hosts that have answered, by the names under which they were reached.
+    /// The other hosts that can tell whom they reach, by the names under which they were reached.
     pub fn witnesses(&self) -> Vec<&HostName> {
+        let mut hosts = Vec::new();
         // The first inventory is that of this host.
-        let others = self.inventories().into_iter().skip(1);
-        others
-            .map(|other| self.contact_name_of(&other.host))
-            .collect()
+        for other in self.inventories().into_iter().skip(1) {
+            hosts.push(self.contact_name_of(&other.host));
+        }
+        hosts.extend(self.unsupported_hosts());
+        hosts
+    }
+
+    /// The hosts that have answered with an unsupported version.
+    pub(crate) fn unsupported_hosts(&self) -> impl Iterator<Item = &HostName> {
+        self.missing_hosts()
+            .filter(|(_, why)| why.is_unsupported_version())
+            .map(|(host, _)| host)
     }
 
     /// Notes that the witnesses have found these hosts silent, for another process of this command.
@@ -406,6 +417,10 @@ impl NoAnswer {
         )
     }
 
+    pub(crate) fn is_unsupported_version(&self) -> bool {
+        self.kind == NoAnswerKind::UnsupportedVersion
+    }
+
     /// Whether the host has responded, or might have if it had been contacted.
     pub(crate) fn may_have_responded(&self) -> bool {
         self.has_responded() || self.kind == NoAnswerKind::NoKey
@@ -414,7 +429,10 @@ impl NoAnswer {
     pub(crate) fn has_responded(&self) -> bool {
         matches!(
             self.kind,
-            NoAnswerKind::Responded | NoAnswerKind::OtherMachine | NoAnswerKind::KeyDenied
+            NoAnswerKind::Responded
+                | NoAnswerKind::UnsupportedVersion
+                | NoAnswerKind::OtherMachine
+                | NoAnswerKind::KeyDenied
         )
     }
 

@@ -5,7 +5,6 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
-use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::{Advice, Note, indented_lines};
 use crate::core::words::command::OwnCommand;
@@ -41,11 +40,7 @@ impl DomuOnHost<'_> {
             return Advice::failover_after_end_on(host, name);
         }
 
-        let mut start = if self.release.supports(Ability::Lifecycle) {
-            OwnCommand::Start(name).as_fix()
-        } else {
-            OwnCommand::StartAsAtBoot(name).as_fix()
-        };
+        let mut start = OwnCommand::Start(name).as_fix();
         // Somebody may have stopped it on purpose, also on the host that it was visiting.
         if self.sent_to().is_some() || self.is_kept_off() {
             start = start.when(msg!("{} should run", name));

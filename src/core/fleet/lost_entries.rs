@@ -4,7 +4,7 @@
 //! Throughout, `home` is the host that is examined. Two kinds of list of domUs are compared:
 //!
 //! * The *own list* of `home` is the one that it keeps now. Its inventory has the names in it
-//!   (`listed_domus`), unless it has an older release.
+//!   (`listed_domus`).
 //! * A *received list* is one that a host has stored from another. What the others have received
 //!   from `home` still has the domUs from before the loss.
 //!
@@ -71,10 +71,7 @@ impl Fleet {
         &'a self,
         home: &'a Inventory,
     ) -> BTreeSet<&'a DomuName> {
-        let mut lost = match &home.listed_domus {
-            Some(own_list) => self.candidates_by_own_list(home, own_list),
-            None => self.candidates_without_own_list(&home.host),
-        };
+        let mut lost = self.candidates_by_own_list(home, &home.listed_domus);
         // The candidates are the domUs that seem to belong to `home`, and not to have been removed
         // on purpose. This second filter checks that the entry is really gone. Nothing is lost if
         // `home` still has the domU in its state file or table, or another host is its home now.
@@ -107,23 +104,6 @@ impl Fleet {
         domus
     }
 
-    /// The domUs whose entry may be lost, if the own list is not at hand. Nothing then shows that
-    /// an entry was removed on purpose. So it is not enough that another host has the entry in its
-    /// received list: that host must also keep the domU, which shows that it is still wanted.
-    fn candidates_without_own_list(&self, home: &HostName) -> BTreeSet<&DomuName> {
-        let mut domus = BTreeSet::new();
-        for other in self.inventories() {
-            let kept = other.domus_kept_for(home);
-            for domu in other.last_known_table_of(home) {
-                // The record of a takeover may lack the home, so any takeover of the domU counts.
-                if kept.contains(&domu) || other.taken_over.contains_key(domu) {
-                    domus.insert(domu);
-                }
-            }
-        }
-        domus
-    }
-
     /// The domUs that used to start at boot on `home`, and now have an entry there, but no boot
     /// config. That happens if the operator writes the entries of a replaced host by hand.
     ///
@@ -138,10 +118,7 @@ impl Fleet {
             };
             for (domu, earlier) in received.current_records() {
                 if earlier.starts_from_boot_folder()
-                    && home
-                        .listed_domus
-                        .as_ref()
-                        .is_some_and(|own| !own.contains(domu))
+                    && !home.listed_domus.contains(domu)
                     && home.table_entries.iter().any(|entry| entry.domu == *domu)
                     && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
                 {

@@ -12,7 +12,6 @@ use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig};
-use crate::core::host_facts::contact::Ability;
 use crate::core::replication::mismatch::{self, HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
 use crate::core::words::advice::{Advice, Note};
@@ -72,14 +71,10 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// Whether a host has failed to read a data generation that is needed for a comparison. A host
-    /// whose release is too old to report generations does not count.
+    /// Whether a host has failed to read a data generation that is needed for a comparison.
     pub(crate) fn has_unread_generation(&self) -> bool {
-        let reporting_hosts = self
-            .hosts
+        self.hosts
             .iter()
-            .filter(|on_host| on_host.release.supports(Ability::DataGenerations));
-        reporting_hosts
             .flat_map(|on_host| &on_host.disks)
             .any(|disk| lacks_generation(disk) && may_have_hidden_mismatch(disk))
     }

@@ -16,7 +16,7 @@ impl Fleet {
     fn readiness_reports(&self) -> Vec<(&HostName, &Readiness)> {
         let mut reports = Vec::new();
         for (host, report) in self.cluster_reports() {
-            reports.extend(report.readiness.as_ref().map(|it| (host, it)));
+            reports.push((host, &report.readiness));
         }
         reports.sort_by_key(|(host, _)| *host);
         reports
@@ -88,11 +88,7 @@ impl Fleet {
     }
 
     fn unchecked_switches(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
-        let Some(readiness) = &report.readiness else {
-            let what = msg!("its xen-drbd is too old to check its switches; upgrade it");
-            return (!report.switched_hosts.is_empty()).then(|| what.into());
-        };
-        let mut unchecked = unique(&readiness.unchecked_hosts);
+        let mut unchecked = unique(&report.readiness.unchecked_hosts);
         unchecked.retain(|other| self.is_online(other) && self.is_online(host));
         let what = msg!(
             "its switches for {} have not been checked lately",
@@ -103,7 +99,7 @@ impl Fleet {
 
     fn narrow_keys(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
         let us = &self.here.host;
-        let mut narrow = Vec::from_iter(report.readiness.iter().flat_map(|it| &it.narrow_keys));
+        let mut narrow = Vec::from_iter(&report.readiness.narrow_keys);
         // For our own key, its answer counts: its sshd may read another file.
         if host != us && has_host(&report.members, us) {
             narrow.retain(|other| !other.same_host(us));
@@ -143,8 +139,7 @@ impl Fleet {
         let mut lacking = report.members.clone();
         lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
         lacking.retain(|other| !report.has_watchdog || is_forgotten(other));
-        let readiness = report.readiness.as_ref();
-        let what = match readiness.and_then(|it| it.table_fault.as_ref()) {
+        let what = match &report.readiness.table_fault {
             Some(fault) => fault.to_note().what,
             None if lacking.is_empty() => return None,
             None => msg!(

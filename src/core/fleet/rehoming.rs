@@ -6,7 +6,6 @@
 use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
 use super::{DomuOnHost, Fleet};
-use crate::core::host_facts::contact::Ability;
 use crate::core::placement::is_own_entry;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::names::DomuName;
@@ -29,8 +28,7 @@ impl<'a> Domu<'a> {
         let mut hosts = Vec::from_iter(self.hosts.iter().filter(|it| it.state_entry.is_some()));
         hosts.sort_by_key(|it| (it.is_home(), it.host));
         let is_obsolete = |on: &&DomuOnHost<'a>| {
-            on.release.supports(Ability::Rehoming)
-                && on.state_entry.is_some_and(|it| !it.is_unfinished())
+            on.state_entry.is_some_and(|it| !it.is_unfinished())
                 && on.home().is_some_and(|home| self.has_given_up_entry(home))
         };
         let is_away = self

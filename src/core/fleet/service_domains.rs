@@ -1,7 +1,6 @@
 //! Xen's own *service domains*, which are no guests: the xenstore domain, stub domains and driver
 //! domains. They belong to their host, or to the guest that they serve.
 
-use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::Inventory;
 use crate::core::words::xen::Domain;
 
@@ -32,18 +31,7 @@ pub(crate) fn is_service_domain(domain: &Domain, host: &impl ServiceFacts) -> bo
     serves && !host.is_on_drbd(domain)
 }
 
-impl Inventory {
-    /// Releases up to 0.7 send their service domains along. A later one knows better which they are.
-    pub(crate) fn without_service_domains(mut self) -> Inventory {
-        if self.release().supports(Ability::OmitsServiceDomains) {
-            return self;
-        }
-        let mut guests = self.domains.clone();
-        guests.retain(|domain| !is_service_domain(domain, &self));
-        self.domains = guests;
-        self
-    }
-}
+impl Inventory {}
 
 impl ServiceFacts for Inventory {
     fn domains(&self) -> &[Domain] {
@@ -63,25 +51,5 @@ impl ServiceFacts for Inventory {
     /// An inventory does not tell.
     fn is_driver_domain(&self, _: &Domain) -> bool {
         false
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::core::fleet::testing::TestHosts;
-    use crate::core::snapshot::DomainNameKind;
-
-    #[test]
-    fn those_of_a_released_peer_are_dropped() {
-        let names = ["web", "web-dm", "Xenstore", "mail-dm"];
-        let mut hosts = TestHosts::pair();
-        for (at, name) in names.into_iter().enumerate() {
-            hosts = hosts.domain("beta", DomainNameKind::Plain, "-b----");
-            hosts.on("beta").domains[at].name = name.to_string();
-        }
-        hosts.on("beta").version = "0.7.0".to_string();
-        let left = hosts.on("beta").clone().without_service_domains().domains;
-        let left: Vec<&str> = left.iter().map(|domain| domain.name.as_str()).collect();
-        assert_eq!(left, ["web", "mail-dm"]);
     }
 }

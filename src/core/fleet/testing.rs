@@ -171,7 +171,7 @@ pub(crate) fn inventory(name: &str, all: &[&str]) -> Inventory {
         .collect();
     serde_json::from_value(json!({
         "protocol": 1, "version": "0", "host": name, "toolstack": "xl", "now": 0,
-        "domains": [], "rows": [], "listed": [], "unseen": [],
+        "domains": [], "rows": [], "listed": [], "unseen": [], "listed_domus": [],
         "configs": [{"domu": "web", "path": "/etc/xen/web.cfg", "resources": ["r0"]}],
         "replicas": [{
             "resource": "r0", "role": "Secondary", "peers": peers,

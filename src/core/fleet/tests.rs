@@ -139,22 +139,6 @@ fn a_drbd_peer_is_found_by_drbd_conf_whatever_its_connection_is_called() {
 }
 
 #[test]
-fn a_release_that_does_not_send_its_drbd_conf_is_understood() {
-    let mut hosts = TestHosts::pair().away_on("beta");
-    hosts.on("beta").configured.clear();
-    let fleet = hosts.asked("alpha", &[]);
-    assert_eq!(line(&fleet), "running [beta] ok");
-    assert!(problems(&fleet).is_empty());
-
-    let mut stopped = TestHosts::pair().cut("alpha", "beta");
-    stopped.on("beta").configured.clear();
-    assert_eq!(
-        line(&stopped.asked("alpha", &[])),
-        "stopped [] not connected"
-    );
-}
-
-#[test]
 fn a_name_that_leads_to_another_host_is_no_answer() {
     let mut hosts = TestHosts::trio().runs("alpha");
     let (alpha, beta) = (hosts.on("alpha").clone(), hosts.on("beta").clone());

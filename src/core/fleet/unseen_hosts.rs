@@ -105,6 +105,15 @@ impl<'a> Domu<'a> {
 
 // The hosts that were asked and have not answered.
 impl<'a> Domu<'a> {
+    /// The other hosts that have answered, in whatever version.
+    pub(crate) fn other_living_hosts(&self) -> Vec<&HostName> {
+        let mut hosts = Vec::from_iter(self.on_other_answering_hosts().iter().map(|it| it.host));
+        if let Some(fleet) = self.fleet {
+            hosts.extend(fleet.unsupported_hosts());
+        }
+        hosts
+    }
+
     /// The unanswered hosts that may run the domU or keep something of it, and what happened
     /// when they were asked. If it has no disks here, that can be any host.
     pub(crate) fn relevant_unanswered_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {

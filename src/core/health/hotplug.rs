@@ -34,8 +34,6 @@ pub(super) fn check_block_drbd(
         return;
     }
     let fix = facts.fix_on(host, OwnCommand::ReplaceBlockDrbd.to_string());
-    // `block_drbd_is_ours` is `None` if the script is missing, and for an older release, which has
-    // no script of its own.
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",
@@ -111,10 +109,7 @@ pub(super) fn check_xendomains(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    // An older release does not report on xendomains. Then a domU counts as started by it if its
-    // config is in the usual folder of xendomains.
-    let by_configs = XendomainsSnapshot::inferred_from_configs(&inventory.configs);
-    let xendomains = health.xendomains.as_ref().unwrap_or(&by_configs);
+    let xendomains = &health.xendomains;
     if let Some(file) = &xendomains.saving_set_in {
         let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
         let fix = clear_setting(SAVE_SETTING, file);

@@ -25,7 +25,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         block_drbd_is_ours: Some(true),
         disable_sendpage: Some(true),
         resources,
-        connection_terms: Some(vec![]),
+        connection_terms: vec![],
         snapshots: vec![end],
         ..Health::default()
     }
@@ -153,7 +153,7 @@ fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
 #[test]
 fn everything_that_can_be_wrong_is_reported() {
     type Spoil = fn(&mut Fixture);
-    let cases: [(&str, Level, Spoil); 40] = [
+    let cases: [(&str, Level, Spoil); 39] = [
         ("no space left", Level::Fault, |f| {
             f.health_there().is_etc_xen_full = true
         }),
@@ -168,10 +168,6 @@ fn everything_that_can_be_wrong_is_reported() {
         }),
         ("does not have this host, only xen1", Level::Fault, |f| {
             f.health_here().hosts_named_instead = vec!["xen1".into()]
-        }),
-        ("is down or has no network card", Level::Warning, |f| {
-            let used = f.health_here().snapshots[0].bridges_used.clone();
-            f.health_there().bridges_without_uplink = used.iter().cloned().collect();
         }),
         ("is outdated, a duplicate of", Level::Warning, |f| {
             f.is_copied = false

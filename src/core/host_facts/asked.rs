@@ -75,7 +75,7 @@ impl<T> IfRequested<Option<T>> {
     }
 }
 
-/// A key that an older release does not send is read just like an empty value: as known, until
+/// A key that is not sent is read just like an empty value: as known, until
 /// [`IfRequested::treat_empty_as_not_requested`] is called.
 impl<T: Default> Default for IfRequested<T> {
     fn default() -> Self {
@@ -83,7 +83,7 @@ impl<T: Default> Default for IfRequested<T> {
     }
 }
 
-/// Released versions expect a value, so they get an empty one.
+/// The protocol expects a value, so it gets an empty one.
 impl<T: Serialize + Default> Serialize for IfRequested<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

@@ -66,8 +66,8 @@ const HIGHEST_LEAF_QUERIES: [u32; 3] = [0, 7, EXTENDED];
 /// stored as that leaf: the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
-/// The leaves, as (leaf, subleaf), that older releases of this program do not send. This release
-/// keeps them even if they are all zeros, so a missing one means "unknown" and not "no features".
+/// The leaves, as (leaf, subleaf), that are sent even if they are all zeros. 0.9.0 skips the
+/// checks of a missing one.
 const OPTIONAL_LEAVES: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
 
 /// Some bits of one register, with their names.
@@ -201,9 +201,6 @@ impl Cpuid {
     fn missing_features(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for features in table {
-            if !host.knows_bits_of(features) {
-                continue;
-            }
             let domu_bits = self.registers(features.leaf, features.subleaf)[features.register];
             let host_bits = host.registers(features.leaf, features.subleaf)[features.register];
             for (bit, name) in features.bits {
@@ -224,12 +221,6 @@ impl Cpuid {
             .filter(u8::is_ascii_graphic)
             .map(char::from)
             .collect()
-    }
-
-    /// Whether these bits are known. They are not if an older version has left out their leaf.
-    fn knows_bits_of(&self, features: &Features) -> bool {
-        let (leaf, subleaf) = (features.leaf, features.subleaf);
-        !OPTIONAL_LEAVES.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
     }
 
     /// The registers of a leaf. They are zero if it is missing, because Xen leaves out a leaf that
@@ -372,8 +363,6 @@ mod tests {
             domu.mismatch(&plain),
             Some(CpuMismatch::SpeculationControls(vec!["bhi-ctrl"]))
         );
-        let of_an_older_version = Cpuid(plain.0[..2].to_vec());
-        assert_eq!(domu.mismatch(&of_an_older_version), None);
     }
 
     #[test]

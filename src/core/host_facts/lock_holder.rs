@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The process that holds a lock. Peers exchange it as a sentence, as released versions do.
+/// The process that holds a lock. Peers exchange it as a sentence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct LockHolder {
@@ -29,11 +29,10 @@ pub enum LockHolderState {
     Unknown,
 }
 
-/// The end of the purpose of a process that evacuates this host for its shutdown. Released versions
-/// write it and look for it.
+/// The end of the purpose of a process that evacuates this host for its shutdown. Peers look for it.
 pub(crate) const SHUTDOWN_PURPOSE_SUFFIX: &str = "for the shutdown of this Dom0";
 
-/// The end of the sentence for [`LockHolderState::Exited`]. Released versions write it.
+/// The end of the sentence for [`LockHolderState::Exited`].
 const EXITED_SUFFIX: &str = ", gone); a program it started still runs";
 
 impl LockHolder {
@@ -65,8 +64,7 @@ impl LockHolder {
     }
 
     /// Whether the process is a `reverse` or a `recover`. These hold the domU's lock while a peer
-    /// works for them, so the lock must not keep out that peer's requests. Released versions write
-    /// the same purposes.
+    /// works for them, so the lock must not keep out that peer's requests.
     pub(crate) fn waits_for_peer(&self) -> bool {
         ["xen-migrate reverse ", "xen-migrate recover "]
             .iter()

@@ -1,8 +1,7 @@
 //! Whether the clients of a domU can reach it on a host: the uplinks of the bridges, and the
 //! settings that interrupt a guest's network after a move.
 //!
-//! Only Linux bridges are known. With Open vSwitch, or a host with an older version, these checks
-//! find nothing.
+//! Only Linux bridges are known. With Open vSwitch these checks find nothing.
 
 use crate::core::words::advice::Advice;
 use crate::core::words::message::Message;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct StartCapacity {
     /// The memory that the host can give domUs, in MiB.
     pub free_memory: Option<u64>,
-    /// All memory of the machine, in MiB. Releases before 0.5.0 do not tell.
+    /// All memory of the machine, in MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total_memory: Option<u64>,
     /// The setting `ACCEPT_LOW_MEMORY`.
@@ -54,13 +54,11 @@ pub struct DomuStartNeeds {
     /// Whether qemu is in one of its usual places. `None`: the domU does not need it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_qemu: Option<bool>,
-    /// Likewise for the UEFI firmware. Releases before 0.5.0 do not tell.
+    /// Likewise for the UEFI firmware.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_uefi_firmware: Option<bool>,
-    /// The vendor and model of each PCI device in the config, by its address. `None`: the host has
-    /// a release before 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub pci_models: Option<BTreeMap<String, String>>,
+    /// The vendor and model of each PCI device in the config, by its address.
+    pub pci_models: BTreeMap<String, String>,
     /// The bridge and the MAC address of each network card that has a fixed one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cards: Vec<(String, String)>,

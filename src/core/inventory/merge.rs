@@ -124,13 +124,9 @@ impl Health {
         self.snapshots.extend(more.snapshots);
         self.resources.extend(more.resources);
         add_missing(&mut self.sector_sizes, more.sector_sizes);
-        if let (Some(known), Some(more)) = (&mut self.connection_terms, more.connection_terms) {
-            add_missing(known, more);
-        }
+        add_missing(&mut self.connection_terms, more.connection_terms);
         self.in_login_session.extend(more.in_login_session);
-        if let (Some(known), Some(more)) = (&mut self.xendomains, more.xendomains) {
-            known.starts.extend(more.starts);
-        }
+        self.xendomains.starts.extend(more.xendomains.starts);
     }
 }
 
@@ -150,7 +146,7 @@ mod tests {
             "domains": [], "replicas": [], "configs": [], "rows": [], "listed": [],
             "unseen": ["drbd.conf: no such file"],
             "working": domus, "receiving": domus, "waiting": domus, "ahead": domus,
-            "damaged_marks": for_each(json!("empty")),
+            "damaged_marks": for_each(json!("empty")), "listed_domus": [],
             "dead_hosts": [{
                 "host": "dom0-gamma", "since": 0, "by": "root", "reason": "burnt",
                 "disks": for_each(json!([16])),
@@ -158,7 +154,8 @@ mod tests {
             "health": {
                 "xen": "4.17.7", "block_drbd": true, "daemon_died": false,
                 "resources": [], "after_split_brain": [], "ends": [],
-                "in_login_session": domus,
+                "in_login_session": domus, "connection_terms": [],
+                "xendomains": crate::core::inventory::xendomains::XendomainsSnapshot::default(),
             },
         }))
         .unwrap()

@@ -30,7 +30,6 @@ use crate::core::cluster::ClusterReport;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
-use crate::core::host_facts::contact::Release;
 use crate::core::host_facts::network::Bridges;
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
@@ -119,7 +118,7 @@ pub struct Inventory {
     /// The domUs of this host that it has last seen on a host to which they had not migrated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub last_seen_elsewhere: BTreeSet<DomuName>,
-    /// Which other host has last used each resource. Releases before 0.7.0 do not send it.
+    /// Which other host has last used each resource.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_primaries: LastPrimaries,
     /// When each replica that lacks a connection was last seen UpToDate beside another.
@@ -132,7 +131,7 @@ pub struct Inventory {
     /// The other problems that `status` finds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<HostProblem>,
-    /// drbd.conf, which tells the host of each DRBD peer. Older releases do not send it.
+    /// drbd.conf, which tells the host of each DRBD peer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub configured: Vec<ResourceConfig>,
     /// The other hosts of the table, the state file and drbd.conf, whichever domUs were asked for.
@@ -180,8 +179,7 @@ pub struct Inventory {
     /// The resources from whose data another replica has gone on, which DRBD does not show.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_outdated_data: Vec<ResourceName>,
-    /// The host's record of the generations that were left behind. Releases before 0.9.0 have a part
-    /// of it in their snapshots.
+    /// The host's record of the generations that were left behind.
     #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
     pub left_behind: LeftBehind,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it
@@ -190,8 +188,7 @@ pub struct Inventory {
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
     /// Why the gate would refuse to start a domU here in a `failover ALL`. The gate is asked only
-    /// about domUs that are down while a host with their disks is absent. Releases before 0.4.0 do
-    /// not send this.
+    /// about domUs that are down while a host with their disks is absent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failover_refusals: BTreeMap<DomuName, StoredNote>,
     /// The domains here that `status` does not list.
@@ -201,25 +198,23 @@ pub struct Inventory {
     /// Which domU uses which volume, if a config here is on a shared resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<DiskUser>,
-    /// The host's bridges. Releases before 0.4.0 do not send them.
+    /// The host's bridges.
     #[serde(default, skip_serializing_if = "Bridges::is_empty")]
     pub bridges: Bridges,
     /// The lists that other hosts have sent here, with the domUs that were asked for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "lists")]
     pub received_lists: ReceivedLists,
-    /// All domUs that its own list has, or has had. Releases before 0.8.0 do not tell.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub listed_domus: Option<BTreeSet<DomuName>>,
+    /// All domUs that its own list has, or has had.
+    pub listed_domus: BTreeSet<DomuName>,
     /// As in a [`DomuSnapshot`].
     #[serde(default, skip_serializing_if = "LostReplicas::is_empty")]
     pub lost_replicas: LostReplicas,
-    /// The host's free memory and interfaces, and what each domU needs of them. Releases before
-    /// 0.4.0 do not send it, and an answer with `health` does not have it.
+    /// The host's free memory and interfaces, and what each domU needs of them. An answer
+    /// with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<StartCapacity>,
-    /// What the host remembers of all hosts. 0.5.0 sends it only with all domUs, and older
-    /// releases never.
+    /// What the host remembers of all hosts.
     #[serde(default, skip_serializing_if = "RememberedFleet::is_empty")]
     #[serde(rename = "fleet")]
     pub remembered: RememberedFleet,
@@ -305,7 +300,7 @@ pub struct InventoryTableEntry {
 /// domUs in question" are those of the [`InventoryScope`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// The addresses of DRBD that would go with their carrier. Releases before 0.9.0 do not tell.
+    /// The addresses of DRBD that would go with their carrier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub carrier_problems: Vec<Message>,
     /// The hypervisor's version, `4.17.7`.
@@ -337,9 +332,8 @@ pub struct Health {
     /// itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
     /// What drbd.conf has for the connections of the domUs in question. A peer is told only of
-    /// those that lead to it. `None`: the host has a release before 0.5.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connection_terms: Option<Vec<ConnectionTerms>>,
+    /// those that lead to it.
+    pub connection_terms: Vec<ConnectionTerms>,
     /// The resources that DRBD's init script promotes on this host (`become-primary-on`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub promoted_at_boot: Vec<ResourceName>,
@@ -356,7 +350,6 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<DamagedFile>,
     /// The config files that no start would use, and the mistakes in the host's own configuration.
-    /// Releases before 0.5.0 do not tell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub config_problems: Vec<HostProblem>,
     /// The domUs whose qemu belongs to a login session.
@@ -391,13 +384,8 @@ pub struct Health {
     /// At boot DRBD waits for its peers without limit, and nothing else starts.
     #[serde(default)]
     pub waits_at_boot: bool,
-    /// What xendomains does there. `None`: the host has a release before 0.4.0.
-    #[serde(default)]
-    pub xendomains: Option<XendomainsSnapshot>,
-    /// The bridges without an uplink. Releases before 0.4.0 know nothing else about bridges.
-    #[serde(default)]
-    #[serde(rename = "idle_bridges")]
-    pub bridges_without_uplink: Vec<String>,
+    /// What xendomains does there.
+    pub xendomains: XendomainsSnapshot,
     /// If drbd.conf has no resource for this host, as after the host was renamed: the hosts that it
     /// names instead. Otherwise empty.
     #[serde(default)]
@@ -480,14 +468,9 @@ impl Inventory {
         self.dead_hosts.iter().any(|dead| dead.host.same_host(host))
     }
 
-    pub(crate) fn release(&self) -> Release {
-        Release::from_version(&self.version)
-    }
-
     /// This host, and all that its table, its state file, its disk jobs and DRBD name.
     pub fn known_hosts(&self) -> Vec<HostName> {
         let mut hosts = vec![self.host.clone()];
-        // Older releases do not send `peers`.
         let in_table = self.table_entries.iter().flat_map(|entry| &entry.hosts);
         // A member stays one after its last disk has moved away.
         let members = self.cluster.iter().flat_map(|report| &report.members);

@@ -13,9 +13,7 @@ use serde::{Deserialize, Serialize};
 /// A problem of a host that belongs to none of its domUs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostProblem {
-    /// Releases before 0.8.0 send none, so read it with [`HostProblem::kind`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kind: Option<ProblemKind>,
+    pub kind: ProblemKind,
     /// The problem is left out if a domU on this resource is reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<ResourceName>,
@@ -57,7 +55,7 @@ impl HostProblem {
     /// A problem that concerns no resource, and for which no domU is down.
     pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
         HostProblem {
-            kind: Some(ProblemKind::Other),
+            kind: ProblemKind::Other,
             resource: None,
             what,
             fix: advice.as_ref().and_then(Advice::command).map(String::from),
@@ -71,7 +69,7 @@ impl HostProblem {
 
     pub(crate) fn of_kind(kind: ProblemKind, what: Message, advice: Option<Advice>) -> HostProblem {
         HostProblem {
-            kind: Some(kind),
+            kind,
             ..HostProblem::new(what, advice)
         }
     }
@@ -108,34 +106,13 @@ impl HostProblem {
         HostProblem::new(what, Some(record.cleanup_with_loss()))
     }
 
-    pub(crate) fn kind(&self) -> ProblemKind {
-        self.kind.unwrap_or_else(|| self.kind_in_older_release())
-    }
-
-    /// A missing kind does not make a problem harmless. These are the words of the releases before
-    /// 0.8.0, and must not follow ours.
-    fn kind_in_older_release(&self) -> ProblemKind {
-        let fix = self.fix.as_deref().unwrap_or_default();
-        let condition = self.condition.clone().unwrap_or_default().english();
-        let is_move = fix.starts_with("xen-migrate disk move ");
-        if fix == "xen-migrate init --write" {
-            ProblemKind::LostFiles
-        } else if condition == "it was interrupted" {
-            ProblemKind::DiskJob
-        } else if is_move && condition.ends_with(" is up") {
-            ProblemKind::OldCopyElsewhere
-        } else {
-            ProblemKind::Other
-        }
-    }
-
     pub(crate) fn is_fixed_by_init(&self) -> bool {
-        self.kind() == ProblemKind::LostFiles
+        self.kind == ProblemKind::LostFiles
     }
 
     /// Like `advice`, with the alternatives that `host` has no field to send.
     pub(crate) fn all_advice(&self, host: &HostName) -> Vec<Advice> {
-        match (&self.resource, self.kind()) {
+        match (&self.resource, self.kind) {
             (Some(name), ProblemKind::FailedDisk) => Advice::for_failed_disk(name, host),
             // The `recover` in `fix` only explains the problem.
             (_, ProblemKind::StrayReplica) => vec![OwnCommand::Status.as_see()],
@@ -159,8 +136,8 @@ pub(super) fn replace_kind(
     kind: ProblemKind,
     new: Vec<HostProblem>,
 ) {
-    if let Some(position) = problems.iter().position(|it| it.kind() == kind) {
-        problems.retain(|it| it.kind() != kind);
+    if let Some(position) = problems.iter().position(|it| it.kind == kind) {
+        problems.retain(|it| it.kind != kind);
         problems.splice(position..position, new);
     }
 }
@@ -183,27 +160,7 @@ mod tests {
             ("of-a-later-release", ProblemKind::Other),
         ] {
             let problem = read(json!({"what": "", "fix": init, "kind": kind}));
-            assert_eq!(problem.kind(), expected);
-        }
-    }
-
-    #[test]
-    fn a_problem_of_an_older_release_keeps_its_meaning() {
-        let cleanup = "xen-migrate disk move web --from a";
-        let with_loss = "xen-migrate disk move web --from a --accept-old-data";
-        for (fix, condition, expected) in [
-            ("xen-migrate init --write", None, ProblemKind::LostFiles),
-            (with_loss, Some("it was interrupted"), ProblemKind::DiskJob),
-            (cleanup, Some("a is up"), ProblemKind::OldCopyElsewhere),
-            (cleanup, Some("you no longer need it"), ProblemKind::Other),
-            (
-                with_loss,
-                Some("what only a has may be lost"),
-                ProblemKind::Other,
-            ),
-        ] {
-            let problem = read(json!({"what": "", "fix": fix, "condition": condition}));
-            assert_eq!(problem.kind(), expected);
+            assert_eq!(problem.kind, expected);
         }
     }
 }

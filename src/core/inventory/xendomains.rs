@@ -4,7 +4,6 @@
 //! starts some at boot, or it does not shut them down with the host. It knows nothing of DRBD, so
 //! it would start or restore a domU that another host is running.
 
-use crate::core::inventory::ConfigSummary;
 use crate::core::words::advice::Advice;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
@@ -34,7 +33,7 @@ pub struct XendomainsSnapshot {
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot, each with the way to prevent that.
     pub starts: BTreeMap<DomuName, AutoFolderFix>,
-    /// Why it does not shut the domUs down with the host. Older releases do not tell.
+    /// Why it does not shut the domUs down with the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_shutdown: Option<NoShutdownReason>,
 }
@@ -109,22 +108,7 @@ pub enum AutoFolderFix {
     ByHand(String),
 }
 
-impl XendomainsSnapshot {
-    /// What xendomains does as far as a host's configs show. This is for a peer whose release is
-    /// too old to send a [`XendomainsSnapshot`].
-    pub(crate) fn inferred_from_configs(configs: &[ConfigSummary]) -> XendomainsSnapshot {
-        let folder = format!("{USUAL_AUTO_FOLDER}/");
-        let mut inferred = XendomainsSnapshot::default();
-        for config in configs {
-            if let Some(path) = config.files().find(|file| file.starts_with(&folder)) {
-                inferred
-                    .starts
-                    .insert(config.domu.clone(), AutoFolderFix::ByHand(path.clone()));
-            }
-        }
-        inferred
-    }
-}
+impl XendomainsSnapshot {}
 
 impl AutoFolderFix {
     pub(crate) fn advice(&self) -> Advice {

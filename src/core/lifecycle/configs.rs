@@ -7,7 +7,6 @@
 
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::fleet::Namesake;
-use crate::core::host_facts::contact::Ability;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
 use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
@@ -30,7 +29,7 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
         return None;
     }
     // The settings are what a config means to the toolstack, so they are compared only between
-    // hosts with the same one. An older release does not send them.
+    // hosts with the same one.
     if one.toolstack == other.toolstack
         && let (Some(first), Some(second)) = (&first.settings, &second.settings)
     {
@@ -184,8 +183,8 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
     if has_other_disks_in_copy(here, there) {
         return None;
     }
-    // Only the home offers or hides a config, and only on a peer whose release can do that.
-    if !HostRecords::of(here).is_home() || !there.capabilities().supports(Ability::Lifecycle) {
+    // Only the home offers or hides a config.
+    if !HostRecords::of(here).is_home() {
         return None;
     }
     let config_there = there.config.found()?;
@@ -216,7 +215,7 @@ fn should_offer(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &Config
 
 /// Whether this very config was the last one that was sent to `there`.
 fn has_received(there: &DomuSnapshot, config: &ConfigSnapshot) -> bool {
-    let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
+    let received = there.notes.config.as_ref();
     received.is_some_and(|received| received.digest == config.digest)
 }
 
@@ -282,12 +281,9 @@ fn missed_config_change(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Mes
 }
 
 /// Says so if the stop mark of only one of the two hosts keeps the domU off. That matters only if
-/// `there` has a config to start it from, and a release that knows stop marks.
+/// `there` has a config to start it from.
 fn missed_stop_or_start(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Message> {
-    if there.config.found().is_none()
-        || !there.capabilities().supports(Ability::Lifecycle)
-        || here.is_kept_off() == there.is_kept_off()
-    {
+    if there.config.found().is_none() || here.is_kept_off() == there.is_kept_off() {
         return None;
     }
     let off_on = if here.is_kept_off() { here } else { there };
@@ -333,7 +329,7 @@ mod tests {
             (None, None)
         );
         there.config.to_mut().as_mut().unwrap().settings = None;
-        assert!(difference(&here, &there).is_some(), "an older version");
+        assert!(difference(&here, &there).is_some(), "without settings");
     }
 
     #[test]
@@ -358,17 +354,15 @@ mod tests {
             since: Moment(1),
             digest: "a".to_string(),
         };
-        there.notes = Some(DomuNotes {
+        there.notes = DomuNotes {
             config: Some(received),
             ..DomuNotes::default()
-        });
+        };
         assert_eq!(needed_update(&here, &there), None);
         assert_eq!(
             advice_for_difference(&there, &here).command(),
             Some("xen-migrate check web --replace-config")
         );
-        there.version = "0.1.0".into();
-        assert_eq!(needed_update(&here, &there), None, "an older version");
     }
 
     #[test]

@@ -280,10 +280,10 @@ mod tests {
     }
 
     fn kept_off(mut here: DomuSnapshot) -> DomuSnapshot {
-        here.notes = Some(DomuNotes {
+        here.notes = DomuNotes {
             mark: Some(stop_mark()),
             ..DomuNotes::default()
-        });
+        };
         here
     }
 

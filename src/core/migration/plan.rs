@@ -15,7 +15,6 @@
 
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::drbd::{DrbdVersion, Options};
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
@@ -63,7 +62,7 @@ pub(crate) fn plan(
         steps.extend(promote.map(Step::there));
     }
     let checks = match there {
-        Some(there) if uses_migrate2 => receive_checks(here, there),
+        Some(_) if uses_migrate2 => receive_checks(here),
         _ => ReceiveChecks::default(),
     };
     steps.push(Step::here(Action::SendDomu(checks)));
@@ -111,25 +110,20 @@ fn steps_to_prepare_target(
 }
 
 /// What migrate2 has to promote and to check on the target while it receives the domU.
-fn receive_checks(here: &DomuSnapshot, there: &DomuSnapshot) -> ReceiveChecks {
+fn receive_checks(here: &DomuSnapshot) -> ReceiveChecks {
     // With `auto-promote` (drbd.conf(5)), a disk that is only read needs no promotion. A writable
     // one would be promoted when it is opened. But DRBD would then demote it whenever it is closed,
     // as at each reboot of the guest, so it is promoted explicitly.
     let needs_promotion =
         |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
     let has_hotplug_script = |disk: &DiskSnapshot| disk.promoter == Promoter::HotplugScript;
-    let mut checks = ReceiveChecks {
+    ReceiveChecks {
         to_promote: resources_with(here, |disk| {
             needs_promotion(disk) && !has_hotplug_script(disk)
         }),
         must_be_primary: resources_with(here, needs_promotion),
         shared_resources: here.shared_resources().into_iter().cloned().collect(),
-    };
-    // An older target does not know shared resources, so it checks them like the others.
-    if !there.capabilities().supports(Ability::SharedDisks) {
-        checks.must_be_primary.append(&mut checks.shared_resources);
     }
-    checks
 }
 
 /// The resources of the disks that have a property.
@@ -215,16 +209,6 @@ mod tests {
             !steps.iter().any(|s| matches!(s.action, Action::Promote(_))),
             "not before its memory is complete"
         );
-    }
-
-    #[test]
-    fn an_older_target_checks_a_shared_resource_like_an_own_one() {
-        let (mut here, mut there) = pair();
-        here.disks.to_mut().push(shared_disk("big"));
-        there.version = "0.2.0".into();
-        let checks = receive_checks(&here, &there);
-        assert!(checks.must_be_primary.contains(&"big".parse().unwrap()));
-        assert!(checks.shared_resources.is_empty());
     }
 
     #[test]

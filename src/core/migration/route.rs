@@ -124,7 +124,7 @@ impl Migration {
         // A home whose `reverse` fails has the domU as away. So it is a visitor from then on, and
         // starts at boot like one, although no migration has brought it.
         let becomes_visitor = is_reverse
-            && !source.capabilities().is_keyless()
+            && !source.has_no_key
             && !HostRecords::of(source).is_home()
             && source.takeover().is_none();
         let came_from = visit.map(|entry| &entry.host);

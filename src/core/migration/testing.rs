@@ -8,8 +8,9 @@ use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::Migration;
 use crate::core::snapshot::*;
-use crate::core::storage::{DiskSnapshot, DiskStack, Promoter};
+use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::wire::WireAbilities;
 use crate::core::words::names::join;
 use crate::core::words::xen::*;
 
@@ -79,21 +80,6 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
         promoter: Promoter::HotplugScript,
         writable: true,
         cdrom: false,
-    }
-}
-
-/// A logical volume on this shared resource.
-pub(crate) fn shared_disk(resource: &str) -> DiskSnapshot {
-    let stack = Some(DiskStack {
-        resources: vec![resource.parse().unwrap()],
-        identity: "x".into(),
-        extent: Default::default(),
-        sectors: None,
-        exclusive: None,
-    });
-    DiskSnapshot {
-        stack,
-        ..disk(None)
     }
 }
 
@@ -187,8 +173,12 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         has_narrow_keys: false,
         dead_hosts: vec![],
         ahead_of_absent_hosts: vec![],
-        wire_abilities: None,
-        notes: Some(Default::default()),
+        wire_abilities: WireAbilities {
+            frames: true,
+            aes: true,
+            zstd: true,
+        },
+        notes: Default::default(),
         left_behind: Default::default(),
         kept_config: None,
         lost_notes: None,

@@ -6,6 +6,7 @@
 
 use super::{AgentOption, Device, HOST_MAP, PowerTable, Switch, Way};
 use crate::core::config::file_error::Fault;
+use crate::core::config::plain_text;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::msg;
@@ -106,6 +107,7 @@ pub(crate) fn parse(text: &str) -> Result<PowerTable, Vec<Fault>> {
 
 /// Splits a line at spaces. A value may be in quotes, and a word that begins with `#` ends the line.
 fn split_words(line: &str, number: u32) -> Result<Vec<Word>, Fault> {
+    plain_text::check_has_no_nul(line, number)?;
     let unclosed_quote = |at| Fault::new(number, at, msg!("this quote is not closed"), "");
     let mut words = Vec::new();
     let mut chars = line.chars().zip(1..).peekable();
@@ -123,6 +125,9 @@ fn split_words(line: &str, number: u32) -> Result<Vec<Word>, Fault> {
             match open_quote {
                 _ if c.is_control() => {
                     return Err(Fault::new(number, at, msg!("a control character"), ""));
+                }
+                _ if c == char::REPLACEMENT_CHARACTER => {
+                    return Err(Fault::new(number, at, msg!("a byte that is not UTF-8"), ""));
                 }
                 Some((quote, opened_at)) if c == quote => {
                     // This is the opening quote of a later value, which may be the password.
@@ -426,6 +431,12 @@ mod tests {
     }
 
     /// In quadratic time, each of these would take many minutes.
+    #[test]
+    fn a_password_in_latin_1_is_not_sent_garbled() {
+        let text = plain_text::normalized_text(b"# \xe9\na fence_x password=\xe9\n");
+        assert_eq!(faults(&text), ["2:20: a byte that is not UTF-8"]);
+    }
+
     #[test]
     fn long_words_are_read() {
         assert_eq!(faults(&"x".repeat(5_000_000)).len(), 1);

@@ -3,19 +3,20 @@
 use crate::core::snapshot::PROTOCOL;
 use thiserror::Error;
 
-/// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. Released
-/// versions look for it.
+/// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. The peer
+/// looks for it.
 pub(crate) const REFUSAL_PREFIX: &str = "xen-migrate migrate2: refused: ";
 
 /// The reason that the receiving side gives when it was told to end, as by a cancelled `reverse`.
 pub(crate) const STOPPED_AS_ASKED: &str = "stopped as asked";
 
-/// The beginning of the refusal of an unknown request. The peer can then send an older one.
+/// The beginning of the refusal of an unknown request. The peer then knows that this host is older.
 const NOT_UNDERSTOOD: &str = "not a request that xen-migrate understands";
 
 /// Whether a refusal says that the other host does not know the request.
 pub(crate) fn is_not_understood(refusal: &str) -> bool {
-    refusal.starts_with(NOT_UNDERSTOOD)
+    // The quote tells it from a request that is too long.
+    refusal.starts_with(&format!("{NOT_UNDERSTOOD}: \""))
 }
 
 /// Why a request is refused before anything is checked.
@@ -43,17 +44,4 @@ pub(crate) fn without_source_location(line: &str) -> &str {
     place
         .and_then(|rest| rest.split_once("): "))
         .map_or(line, |(_, text)| text)
-}
-
-/// A request, or a message that quotes one, without the config in it, which may have passwords.
-/// `keep web 6e616d65` becomes `keep web CONFIG`.
-pub(crate) fn without_config(text: &str) -> String {
-    let Some((before, rest)) = text.split_once(" keep ") else {
-        return text.to_string();
-    };
-    let Some((domu, rest)) = rest.split_once(' ') else {
-        return text.to_string();
-    };
-    let after = rest.trim_start_matches(|c: char| c.is_ascii_hexdigit());
-    format!("{before} keep {domu} CONFIG{after}")
 }

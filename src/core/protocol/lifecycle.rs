@@ -1,5 +1,4 @@
-//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. A peer
-//! whose release is older than a request refuses it as unknown: see `Ability` in `core/host_facts/contact.rs`.
+//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding.
 //!
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
@@ -29,8 +28,7 @@ pub enum LifecycleRequest {
     /// resources, and shut it down within this time.
     HaltForColdMove(Duration, Vec<ResourceName>),
     /// On the target of a cold move, or on its source after a failure: start the domU, from a
-    /// config that has these resources. The list is empty if either host has a release without
-    /// `Ability::BootWithDisks`.
+    /// config that has these resources.
     BootForColdMove(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     ConfirmColdMove,

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Here the host alpha asks for a snapshot of the domU web, whose resources are r0 and r1. `from=`
-//! and `lines=` are optional. The verbs are fixed by released versions, so some differ from the
+//! and `lines=` are optional. The verbs are fixed by the protocol, so some differ from the
 //! names in [`RequestKind`].
 //!
 //! The comments take the side of the host that answers: that is *this host*, and *the peer* is the
@@ -31,7 +31,7 @@ pub(crate) use details::split_inquiry;
 pub(crate) use encoding::{decode_hex, hex};
 pub use error_texts::BadRequest;
 pub(crate) use error_texts::{
-    REFUSAL_PREFIX, STOPPED_AS_ASKED, is_not_understood, without_config, without_source_location,
+    REFUSAL_PREFIX, STOPPED_AS_ASKED, is_not_understood, without_source_location,
 };
 pub use parsing::parse;
 pub use passed_command::PassedCommand;
@@ -47,10 +47,10 @@ use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 
-/// The longest request without a config or a command.
+/// The longest request without a command.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
 
-/// The longest request with a config or a command in it. Linux limits an argument of a program to
+/// The longest request with a command in it. Linux limits an argument of a program to
 /// 128 KiB.
 const MAX_REQUEST_BYTES_WITH_TEXT: usize = 100_000;
 
@@ -86,8 +86,7 @@ pub enum RequestKind {
         resources: Vec<ResourceName>,
     },
     /// Like `Snapshot`, but before a `Send`, which inspects everything again. For a domU that runs
-    /// here and came from the peer, the reply leaves out DRBD, config and memory. Older versions
-    /// refuse this verb, and are sent `Snapshot`.
+    /// here and came from the peer, the reply leaves out DRBD, config and memory.
     ShortSnapshot { domu: DomuName },
     /// `Snapshot` for several domUs, so that a plan for all of them costs one request for each
     /// peer.
@@ -95,8 +94,7 @@ pub enum RequestKind {
         /// The domUs, at least one, each with its resources as the peer knows them.
         domus: Vec<(DomuName, Vec<ResourceName>)>,
     },
-    /// Reply with what a snapshot leaves out because it is seldom needed. Older versions refuse
-    /// this verb.
+    /// Reply with what a snapshot leaves out because it is seldom needed.
     Details(Inquiry),
     /// Reply with the inventory of this host.
     Inventory(InventoryScope),
@@ -111,12 +109,12 @@ pub enum RequestKind {
     Absences(Vec<SurvivorView>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate { resource: ResourceName },
-    /// Likewise, but only if the data here has nothing newer. Releases before 0.8.0 refuse this verb.
+    /// Likewise, but only if the data here has nothing newer.
     OutdateByGeneration(OutdateRequest),
     /// The peer is about to demote these resources. Disconnect those that would then lose writes
-    /// which only this host has. Releases before 0.9.0 refuse this verb.
+    /// which only this host has.
     ProtectLoneWrites(Vec<ResourceName>),
-    /// `disk move` has replaced the replica of this host. Releases before 0.7.0 refuse this verb.
+    /// `disk move` has replaced the replica of this host.
     Moved(MoveNews),
     /// Do these steps of a migration that the peer controls.
     RunActions {
@@ -125,7 +123,7 @@ pub enum RequestKind {
         actions: Vec<Action>,
     },
     /// The toolstack of the peer says that it has migrated the domU here. Clean up if that is so,
-    /// and reply with a snapshot. Older versions refuse this verb, and are sent `Snapshot`.
+    /// and reply with a snapshot.
     FinishMigration {
         domu: DomuName,
         resources: Vec<ResourceName>,
@@ -138,8 +136,6 @@ pub enum RequestKind {
     },
     /// Recover an interrupted migration between this host and the peer, which was begun here.
     RecoverMigration { domu: DomuName },
-    /// Keep a copy of the domU's config. Releases before 0.4.0 send this.
-    TakeConfigInRequest { domu: DomuName, text: Vec<u8> },
     /// Keep a copy of the config on standard input, which has `length` bytes.
     TakeConfig { domu: DomuName, length: usize },
     /// Take the peer's list of domUs from standard input.
@@ -151,7 +147,7 @@ pub enum RequestKind {
     /// Run `recover` for a domU, for `rebalance`. Unlike with `RecoverMigration`, the peer need not
     /// have taken part in a migration.
     Recover { domu: DomuName },
-    /// A part of `stop`, `start`, `forget` or a cold move. Older versions refuse this verb.
+    /// A part of `stop`, `start`, `forget` or a cold move.
     Lifecycle {
         domu: DomuName,
         request: LifecycleRequest,

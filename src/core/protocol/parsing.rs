@@ -2,8 +2,7 @@
 
 use super::PassedCommand;
 use super::details::parse_inquiry;
-use super::encoding::decode_hex;
-use super::error_texts::{BadRequest, without_config};
+use super::error_texts::BadRequest;
 use super::receive::{checked_xl_arguments, parse_receive};
 use super::{
     MAX_ACTIONS_PER_REQUEST, MAX_PROBED_HOSTS, MAX_REQUEST_BYTES, MAX_REQUEST_BYTES_WITH_TEXT,
@@ -19,20 +18,30 @@ use crate::core::stored::former_replica::MoveNews;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use std::str::FromStr;
 
+/// What may be quoted of a request that is not understood. Its arguments could hold a password.
+fn up_to_the_verb(text: &str) -> String {
+    let mut words = Vec::new();
+    for word in text.split(' ') {
+        words.push(word);
+        if !word.starts_with("xen-migrate/")
+            && !word.starts_with("from=")
+            && word != TAGGED_LINES_OPTION
+        {
+            break;
+        }
+    }
+    words.join(" ").chars().take(120).collect()
+}
+
 /// Parses `SSH_ORIGINAL_COMMAND`.
 pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
     let text = text
         .map(str::trim)
         .filter(|t| !t.is_empty())
         .ok_or(BadRequest::Missing)?;
-    let not_understood = || {
-        BadRequest::Unknown(format!(
-            "{:?}",
-            without_config(text).chars().take(120).collect::<String>()
-        ))
-    };
-    // The verb `keep` has a config among its words, and `run` a command.
-    let longest = if text.contains(" keep ") || text.contains(" run ") {
+    let not_understood = || BadRequest::Unknown(format!("{:?}", up_to_the_verb(text)));
+    // The verb `run` has a command among its words.
+    let longest = if text.contains(" run ") {
         MAX_REQUEST_BYTES_WITH_TEXT
     } else {
         MAX_REQUEST_BYTES
@@ -168,10 +177,6 @@ fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<Requ
         ("settle", []) => RequestKind::RecoverMigration { domu },
         ("reverse", []) => RequestKind::Reverse { domu },
         ("recover", []) => RequestKind::Recover { domu },
-        ("keep", [text]) => {
-            let text = decode_hex(text)?;
-            RequestKind::TakeConfigInRequest { domu, text }
-        }
         ("take-config", [length]) => {
             let length = length.parse().ok()?;
             RequestKind::TakeConfig { domu, length }

@@ -18,8 +18,7 @@ pub struct PassedCommand {
     /// Who has typed it.
     pub user: Option<String>,
     pub is_french: bool,
-    /// Standard input has the inventories of all hosts, as JSON. Releases up to 0.6.0 ignore that,
-    /// and ask the hosts themselves.
+    /// Standard input has the inventories of all hosts, as JSON.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_survey: bool,
 }

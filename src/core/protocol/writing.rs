@@ -1,7 +1,6 @@
 //! Writes a request as it is sent. `parsing` is the other direction.
 
 use super::details::inquiry_words;
-use super::encoding::hex;
 use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
 use crate::core::action::Action;
@@ -71,7 +70,6 @@ impl fmt::Display for Request {
             RequestKind::RecoverMigration { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
             RequestKind::Recover { domu } => format!("recover {domu}"),
-            RequestKind::TakeConfigInRequest { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
             RequestKind::Run(command) => format!("run {}", command.to_request_word()),
             RequestKind::Cancel { id } => format!("cancel {id}"),

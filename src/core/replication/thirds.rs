@@ -17,7 +17,6 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
-use crate::core::host_facts::contact::Ability;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::own_resources_of;
 use crate::core::words::names::{HostName, ResourceName};
@@ -97,19 +96,13 @@ impl ResourceSnapshot {
 /// migration can go without. Both ends must have lost such a host: if only one has, just a link is
 /// broken.
 ///
-/// `None` if the target lacks the resource, or its version cannot migrate without third hosts.
+/// `None` if the target lacks the resource.
 pub(crate) fn replicas_without_lost(
     on_source: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
 ) -> Option<(ResourceSnapshot, ResourceSnapshot)> {
     let on_target = target.replica(&on_source.replica.resource)?;
-    if !target
-        .capabilities()
-        .supports(Ability::MigrationWithoutThirds)
-    {
-        return None;
-    }
     let (mut source_without, mut target_without) = (on_source.clone(), on_target.clone());
     for peer_of_source in on_source.lost_thirds(&target.host) {
         let link = DrbdLink::of(peer_of_source, Some(&on_source.configured));
@@ -132,12 +125,6 @@ pub(crate) fn resources_to_disconnect(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
 ) -> Vec<ResourceName> {
-    if !source
-        .capabilities()
-        .supports(Ability::MigrationWithoutThirds)
-    {
-        return Vec::new();
-    }
     let in_use = own_resources_of(&source.disks);
     source.resources_where(|resource| {
         in_use.contains(&&resource.replica.resource)

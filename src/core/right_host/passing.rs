@@ -6,7 +6,6 @@
 use super::{CommandIntent, right_host_for};
 
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::host_facts::contact::{Ability, Release};
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::names::HostName;
 
@@ -108,7 +107,6 @@ impl GuestVerb {
         }
         if let Some(there) = right_host.and_then(|host| domu.on(host))
             && fleet.accepts_commands(there.host)
-            && self.can_be_passed_to(there.release)
         {
             return CommandPlace::On(fleet.contact_name_of(there.host).clone());
         }
@@ -145,13 +143,6 @@ impl GuestVerb {
                 CommandIntent::NeedsTableEntry
             }
         }
-    }
-
-    pub(crate) fn can_be_passed_to(self, release: Release) -> bool {
-        !matches!(
-            self,
-            GuestVerb::Status | GuestVerb::Recover | GuestVerb::Restart
-        ) || release.supports(Ability::MorePassedCommands)
     }
 }
 

@@ -21,7 +21,7 @@ pub struct ConfigSnapshot {
     #[serde(default)]
     #[serde(rename = "trouble")]
     pub read_error: Option<String>,
-    /// The config's settings. `None`: it could not be read, or the host has an older version.
+    /// The config's settings. `None`: it could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
     /// What a start from it would use. `None`: it could not be read, or the host has an older
@@ -30,7 +30,7 @@ pub struct ConfigSnapshot {
     #[serde(rename = "boot")]
     pub requirements: Option<ConfigRequirements>,
     /// The files of its folder that define the domU, if there are several. If none of them counts,
-    /// `read_error` says so too, for older releases.
+    /// `read_error` says so too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rivals: Option<RivalConfigs>,
     /// It is in the boot folder and has the disk of another domU, so nothing starts from it.
@@ -128,7 +128,7 @@ impl DomuSnapshot {
 pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
     match snapshot.config_requirements() {
         Some(requirements) => Some(&requirements.disks),
-        // An older release sends only `disks`. Those are the config's if the domU has no domain on
+        // Not every snapshot has the requirements. Its `disks` are the config's if the domU has no domain on
         // that host, and otherwise the domain's.
         None if snapshot.domains.is_empty() => snapshot.disks.known().map(Vec::as_slice),
         None => None,

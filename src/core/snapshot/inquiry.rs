@@ -7,7 +7,6 @@
 //! is something else: xl's word for its path.
 
 use super::known_to_differ_in_cpu;
-use crate::core::host_facts::contact::Ability;
 use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskAtPath, DiskSnapshot};
@@ -73,18 +72,14 @@ impl Inquiry {
         }
         // A disk that no other host can use prevents a migration. But a cold move allows one that
         // is only swap space, and the answer tells whether it is.
-        if can_describe_disks(source) {
-            let local = source.disks_to_ask_about().filter(|disk| disk.is_local());
-            self.disks.extend(local.map(|disk| disk.target.clone()));
-        }
+        let local = source.disks_to_ask_about().filter(|disk| disk.is_local());
+        self.disks.extend(local.map(|disk| disk.target.clone()));
     }
 
     /// Adds the questions for the target of a migration. There are none if no guest runs that could
-    /// move, or if the target's release cannot answer.
+    /// move.
     pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        if source.running_domain().is_none()
-            || !target.capabilities().supports(Ability::DetailsRequest)
-        {
+        if source.running_domain().is_none() {
             return;
         }
         // The target may have to send the domU back later.
@@ -94,12 +89,10 @@ impl Inquiry {
         // The running guest needs its files on the target.
         self.files.extend(source.needs.all_files().cloned());
         // The same path may lead to another disk on the target.
-        if can_describe_disks(target) {
-            let disks = source
-                .disks_to_ask_about()
-                .chain(target.disks_to_ask_about());
-            self.disks.extend(disks.map(|disk| disk.target.clone()));
-        }
+        let disks = source
+            .disks_to_ask_about()
+            .chain(target.disks_to_ask_about());
+        self.disks.extend(disks.map(|disk| disk.target.clone()));
         // If the target gets the source's config, a cold move needs the files that it names there.
         if source.should_send_config_to(target) {
             self.files.extend(source.files_of_config().cloned());
@@ -153,12 +146,6 @@ impl Details {
     }
 }
 
-/// Whether the host's release can say what lies below a disk. That ability is named after the
-/// shared resources that it finds.
-fn can_describe_disks(host: &DomuSnapshot) -> bool {
-    host.capabilities().supports(Ability::SharedDisks)
-}
-
 /// Whether the domU may need another CPU pool than the default one on the target. A live migration
 /// keeps the pool of the running guest, and a cold move goes by the config of one of the hosts. An
 /// inquiry does not know which of them will follow.
@@ -171,13 +158,9 @@ fn may_need_cpu_pool(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
 }
 
 /// Whether to ask `sender` if it can log in as root, which it must to send a domU without a
-/// migration key. xend is not asked, because it sends a domU without ssh. Nor is an older version,
-/// which does not answer an inquiry.
+/// migration key. xend is not asked, because it sends a domU without ssh.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
-    let capabilities = sender.capabilities();
-    capabilities.is_keyless()
-        && capabilities.supports(Ability::DetailsRequest)
-        && sender.toolstack == Toolstack::Xl
+    sender.has_no_key && sender.toolstack == Toolstack::Xl
 }
 
 /// Whether a host has to be asked what lies below this disk. For most paths only its kernel knows.

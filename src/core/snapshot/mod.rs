@@ -20,7 +20,7 @@
 //!
 //! Only a full snapshot has everything; [`crate::core`] lists the other kinds. A field of type
 //! [`IfRequested`] tells whether it was read. Any other field that was not read is just empty, 0 or
-//! false. `#[serde(rename)]` keeps the keys that released versions use.
+//! false. `#[serde(rename)]` keeps the keys of the protocol.
 
 mod config;
 mod disks;
@@ -45,7 +45,6 @@ pub(crate) use options::OptionChange;
 
 use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
-use crate::core::host_facts::contact::{PeerCapabilities, Release, SendMethod};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::needs::Needs;
 use crate::core::storage::{self, DiskSnapshot};
@@ -210,32 +209,27 @@ pub struct DomuSnapshot {
     pub lost_replicas: LostReplicas,
 
     // The memory stream.
-    /// What the host can do with the memory stream. `None`: an older version, which knows only the
-    /// plain stream.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// What the host can do with the memory stream.
     #[serde(rename = "wire")]
-    pub wire_abilities: Option<WireAbilities>,
+    pub wire_abilities: WireAbilities,
 
     // What has happened to the domU on this host.
-    /// The notes that the host keeps about the domU. `None`: an older version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notes: Option<DomuNotes>,
+    /// The notes that the host keeps about the domU.
+    pub notes: DomuNotes,
     /// The generations that were left behind, and that a disk here has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<OldGeneration>,
-    /// The host's record for the domU's resources. Older releases have a part of it in `notes`.
+    /// The host's record for the domU's resources.
     #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
     #[serde(rename = "outdated_data")]
     pub left_behind: LeftBehind,
-    /// In the answer for a start: the config that the asker has last sent with its list. Releases
-    /// before 0.9.0 do not tell.
+    /// In the answer for a start: the config that the asker has last sent with its list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_config: Option<KeptConfig>,
-    /// Why `notes` or `left_behind` may lack old data. Releases before 0.8.0 do not tell.
+    /// Why `notes` or `left_behind` may lack old data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_notes: Option<StoredNote>,
-    /// For a domU that may be down: why `start` would be refused or fail here. Releases before
-    /// 0.8.0 do not tell.
+    /// For a domU that may be down: why `start` would be refused or fail here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_refusal: Option<StoredNote>,
     /// The domU has run here, at its home, since the host booted, and has ended without a
@@ -247,7 +241,7 @@ pub struct DomuSnapshot {
     /// What the running domain needs on another host.
     #[serde(default, skip_serializing_if = "Needs::is_empty")]
     pub needs: Needs,
-    /// What the host offers to a domU. `None`: an older version.
+    /// What the host offers to a domU. `None`: this kind of snapshot leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<Offers>,
     /// The checks that the domU's table entry ignores.
@@ -340,29 +334,17 @@ impl DomuSnapshot {
         self.state_entry.as_ref().is_some_and(visits)
     }
 
-    /// The capabilities of the host that this snapshot is from.
-    pub(crate) fn capabilities(&self) -> PeerCapabilities {
-        PeerCapabilities {
-            release: Release::from_version(&self.version),
-            send_method: if self.has_no_key {
-                SendMethod::Keyless
-            } else {
-                SendMethod::WithKey
-            },
-        }
-    }
-
     /// How this host gets the migration key that it lacks.
     pub(crate) fn key_advice(&self, peer: &HostName) -> Advice {
         OwnCommand::for_missing_key(peer.as_str(), self.has_narrow_keys).as_fix()
     }
 
     pub fn mark(&self) -> Option<&StopMark> {
-        self.notes.as_ref()?.mark.as_ref()
+        self.notes.mark.as_ref()
     }
 
     pub(crate) fn takeover(&self) -> Option<&Takeover> {
-        self.notes.as_ref()?.takeover.as_ref()
+        self.notes.takeover.as_ref()
     }
 
     /// Whether this host was told to keep the domU off.

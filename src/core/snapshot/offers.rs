@@ -5,7 +5,7 @@
 //! more, so a host is asked for it only if it matters: the question is an
 //! [`Inquiry`](super::Inquiry), and the answer is [`Details`].
 //!
-//! Older versions send none of this, and what is not known never refuses a migration.
+//! What is not known never refuses a migration.
 
 use super::{Details, DomainNameKind, DomuSnapshot};
 use crate::core::host_facts::network::Bridges;

@@ -58,7 +58,7 @@ pub(crate) struct Delivery {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum DeliveryResult {
     Received(ListReceipt),
-    /// The host has an older release, or `xm`.
+    /// The host has `xm`.
     TakesNoList,
     Failed(String),
     /// The attempt has failed, but no table entry names the host, and it has never taken a list.

@@ -9,7 +9,6 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::{self, Age};
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
-use crate::core::host_facts::contact::Ability;
 use crate::core::replication::absent_host::{
     AbsentHost, DrbdContact, HostVerdict, RunsGuest, SshAnswer, age_of,
 };
@@ -51,7 +50,7 @@ pub(super) fn verdict(
     let is_outlived = outlived.any(|it| it.resource == *name && link.leads_only_to(&it.host));
     // Only the host's own record rules out that it has gone on. The preview, which has no answers,
     // assumes the best, so that the start goes on to ask.
-    let has_told_its_record = there.is_some_and(|it| it.notes.is_some());
+    let has_told_its_record = there.is_some();
     // A resync between the survivors rewrites their bitmap UUIDs, but keeps what the host lacks.
     let have_all_written_past_it = survivors.iter().all(|survivor| {
         let replica = answer_of(facts, survivor).and_then(|it| it.replica(name));
@@ -115,8 +114,7 @@ fn has_lost_its_data(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &Resour
 fn age_on(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> Option<Age> {
     let theirs = HostReplica::of(&there.host, there.replica(name)?);
     let own = facts.answers.own_generations.get(name)?;
-    let can_be_asked = there.capabilities().supports(Ability::OutdatesByGeneration);
-    age_of(theirs, &facts.links(name), own).filter(|_| can_be_asked)
+    age_of(theirs, &facts.links(name), own)
 }
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one

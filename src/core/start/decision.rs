@@ -2,12 +2,12 @@
 //!
 //! The gate returns a [`Decision`] when it refuses a start. `xen-drbd-auto` stores one for each
 //! domU in the boot state, and its `status` and `explain` show them. The *evidence* of a decision
-//! is the text that tells the operator why, with any advice. Older versions read the boot state
-//! too, so the `serde` attributes store the evidence as plain text.
+//! is the text that tells the operator why, with any advice. The `serde` attributes store
+//! the evidence as plain text.
 
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
-use crate::core::words::stored_note::{as_lines, from_text};
+use crate::core::words::stored_note::as_lines;
 use serde::{Deserialize, Serialize};
 
 /// What to do with a domU, with the evidence for it.
@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "decision", content = "evidence", rename_all = "lowercase")]
 pub enum Decision {
     /// The config is invalid or has no DRBD disk. An admin must fix it.
-    #[serde(deserialize_with = "from_text")]
     Fault(Message),
     /// The domU has a domain on this host. That is healthy if it runs under the domU's own name,
     /// and not under one such as `web--incoming`.
@@ -35,7 +34,7 @@ pub enum Decision {
     #[serde(rename = "ignored")]
     LeftAlone(NoStartReason),
     /// DRBD proves that no other host runs the domU, so it may be started.
-    #[serde(rename = "claim", deserialize_with = "from_text")]
+    #[serde(rename = "claim")]
     MayStart(Message),
     /// The state is not certain, or another process works on the domU. It is checked again later.
     #[serde(with = "as_lines")]
@@ -53,7 +52,7 @@ pub struct NoStartReason {
     pub is_healthy: bool,
     /// The domU is left alone even if it runs nowhere: it is off, was shut down at its home, or is
     /// a visitor that its home does not want started here. This is a flag of
-    /// [`Decision::LeftAlone`] and not a variant, because older versions read the boot state, too.
+    /// [`Decision::LeftAlone`] and not a variant, because the boot state has it so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "stopped")]
     pub is_stopped_on_purpose: bool,

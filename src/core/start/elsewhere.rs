@@ -1,8 +1,9 @@
-//! Two checks of the gate for what DRBD cannot know. Each can forbid a start that DRBD allows:
+//! The checks of the gate for what DRBD cannot know. Each can forbid a start that DRBD allows:
 //!
 //! * [`objection`]: another host has the domU, is working on it, or has seen it shut down. The
 //!   other hosts are asked before a start, and answer with their snapshots of the domU.
 //! * [`stopped_on_purpose`]: `xen-migrate stop` has stopped it, here or on another host.
+//! * [`unknown_records`]: a host has answered, but in a version that cannot tell either.
 //!
 //! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
@@ -47,6 +48,14 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
         return shut_down_at_home(others);
     }
     None
+}
+
+/// The decision if a host has an unsupported version. It is alive, and may run the domU on other disks
+/// or keep it off. That cannot be so for a domU that has run until now, or that a cluster places.
+pub(super) fn unknown_records(facts: &StartFacts<'_>) -> Option<Decision> {
+    let why = facts.answers.unsupported_hosts.first()?;
+    let must_know = facts.cause.is_automatic() || facts.cause == StartCause::Operator;
+    must_know.then(|| Decision::wait(why.clone()))
 }
 
 /// For an automatic start this is a fault, so that the domU does not start either when the other

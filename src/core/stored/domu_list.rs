@@ -58,7 +58,7 @@ pub struct ListedDomu {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes_in_use: Vec<SharedVolume>,
     /// What those two had when the domU left the host. Until another list has its disks, nothing
-    /// else shows whose they are. Releases before 0.5.0 do not tell.
+    /// else shows whose they are.
     #[serde(skip_serializing_if = "UsedDisks::is_empty")]
     pub used_before_leaving: UsedDisks,
     /// The last `stop` or `start` that the host knows of.
@@ -124,10 +124,10 @@ pub struct ListTransfer {
     /// The domUs for which an operator has said that the sender's config is the right one.
     #[serde(rename = "confirmed")]
     pub confirmed_domus: Vec<DomuName>,
-    /// What the sender remembers of all hosts, itself included. Releases before 0.5.0 ignore it.
+    /// What the sender remembers of all hosts, itself included.
     #[serde(skip_serializing_if = "RememberedFleet::is_empty")]
     pub fleet: RememberedFleet,
-    /// The sender's record for the resources of this standby. Releases before 0.9.0 ignore it.
+    /// The sender's record for the resources of this standby.
     #[serde(skip_serializing_if = "LeftBehind::is_empty")]
     pub left_behind: LeftBehind,
 }

@@ -127,11 +127,14 @@ impl fmt::Display for HistoryRecord {
 }
 
 /// The entries of the file, oldest first, and the number of lines that cannot be read.
-pub(crate) fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
+pub(crate) fn parse(file: &[u8]) -> (Vec<HistoryRecord>, usize) {
     let mut records = Vec::new();
     let mut damaged = 0;
-    for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        match serde_json::from_str(line) {
+    for line in file
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.trim_ascii().is_empty())
+    {
+        match serde_json::from_slice(line) {
             Ok(record) => records.push(record),
             Err(_) => damaged += 1,
         }
@@ -140,19 +143,22 @@ pub(crate) fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
 }
 
 /// The file with one more entry, and without the oldest lines beyond [`MAX_FILE_BYTES`].
-pub(crate) fn with_record_appended(text: &str, record: &HistoryRecord) -> String {
-    let mut text = text.to_string();
-    if !text.is_empty() && !text.ends_with('\n') {
-        text.push('\n');
+pub(crate) fn with_record_appended(file: &[u8], record: &HistoryRecord) -> Vec<u8> {
+    let mut file = file.to_vec();
+    if !file.is_empty() && !file.ends_with(b"\n") {
+        file.push(b'\n');
     }
-    text += &serde_json::to_string(record).unwrap_or_default();
-    text.push('\n');
+    file.extend(serde_json::to_vec(record).unwrap_or_default());
+    file.push(b'\n');
 
-    let mut rest = text.as_str();
-    while rest.len() > MAX_FILE_BYTES {
-        rest = rest.split_once('\n').map_or("", |(_, later)| later);
+    let mut length = file.len();
+    for line in file.split_inclusive(|byte| *byte == b'\n') {
+        if length <= MAX_FILE_BYTES {
+            break;
+        }
+        length -= line.len();
     }
-    rest.to_string()
+    file.split_off(file.len() - length)
 }
 
 /// Who has typed a command, by the environment that `variable` reads. `None` for a service, which
@@ -223,16 +229,26 @@ mod tests {
 
     #[test]
     fn a_line_that_was_cut_off_costs_only_itself() {
-        let first = with_record_appended("", &record(1));
-        let text = with_record_appended(&format!("{first}{{\"time\":"), &record(2));
+        let first = with_record_appended(b"", &record(1));
+        let text = with_record_appended(&[&first[..], b"{\"time\":"].concat(), &record(2));
         assert_eq!(parse(&text), (vec![record(1), record(2)], 1));
     }
 
     #[test]
+    fn a_damaged_line_keeps_its_bytes() {
+        let mut damaged = with_record_appended(b"", &record(1));
+        let in_a_text = damaged.windows(3).position(|it| it == b"web").unwrap();
+        damaged[in_a_text] = 0xff;
+        let file = with_record_appended(&damaged, &record(2));
+        assert!(file.starts_with(&damaged));
+        assert_eq!(parse(&file), (vec![record(2)], 1));
+    }
+
+    #[test]
     fn a_full_file_loses_its_oldest_entries() {
-        let line = with_record_appended("", &record(2));
-        let full =
-            with_record_appended("", &record(1)) + &line.repeat(MAX_FILE_BYTES / line.len() - 1);
+        let line = with_record_appended(b"", &record(2));
+        let mut full = with_record_appended(b"", &record(1));
+        full.extend(line.repeat(MAX_FILE_BYTES / line.len() - 1));
         let text = with_record_appended(&full, &record(3));
         let (records, damaged) = parse(&text);
         assert!(text.len() <= MAX_FILE_BYTES && text.len() > MAX_FILE_BYTES - line.len());

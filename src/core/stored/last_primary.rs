@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub type LastPrimaries = BTreeMap<ResourceName, LastPrimary>;
 
 /// Unlike a last Primary, a writer stays until another host is Primary, and may be this host.
-/// Releases before 0.8.0 write no entry for this host, and ignore one.
+/// Releases before 0.8.0 have written no entry for this host.
 pub(crate) type LastWriters = BTreeMap<ResourceName, HostName>;
 
 /// The serial of the `stop` of each domU that is off.

@@ -320,7 +320,7 @@ impl LeftBehind {
     }
 }
 
-/// Release 0.8.0 reads only the first three keys, and takes every `uuids` for old data.
+/// An entry as it is stored and sent. That of a consent has its generation in `current`.
 #[derive(Serialize, Deserialize)]
 struct StoredGeneration {
     resource: ResourceName,
@@ -434,15 +434,12 @@ mod tests {
     }
 
     #[test]
-    fn release_0_8_takes_no_consent_for_old_data() {
+    fn a_record_is_read_back_with_its_consents() {
         let record = record(&[
             (EntryCause::Failover, "b", 6, 1),
             (EntryCause::Accepted, "a", 8, 2),
         ]);
         let text = serde_json::to_string(&record).unwrap();
         assert_eq!(serde_json::from_str::<LeftBehind>(&text).unwrap(), record);
-        let as_read: Vec<OldGeneration> = serde_json::from_str(&text).unwrap();
-        let rewritten = serde_json::to_string(&as_read).unwrap();
-        assert_eq!(old(&serde_json::from_str(&rewritten).unwrap()), [6]);
     }
 }

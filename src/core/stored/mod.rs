@@ -1,4 +1,4 @@
-//! The formats of the files that this program writes. Released versions read them too.
+//! The formats of the files that this program writes.
 
 pub mod absence;
 pub mod dead_host;

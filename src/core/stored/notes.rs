@@ -1,6 +1,5 @@
-//! The notes that a host keeps about a domU: its last `stop` or `start`, a takeover, the config
-//! that a peer has sent, and data that a failover has left behind. They are not in the state file,
-//! because its format is fixed.
+//! The notes that a host keeps about a domU: its last `stop` or `start`, a takeover, and the config
+//! that a peer has sent.
 
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::OldGeneration;
@@ -30,15 +29,15 @@ pub struct DomuNotes {
     /// visitor, until it is stopped or runs elsewhere.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_started_as_standby: bool,
-    /// For older releases: what failovers have left behind.
+    /// What failovers have left behind, until `host/left_behind` has moved it into its record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<OldGeneration>,
-    /// For older releases: what this host has written without its peer.
+    /// Likewise, what this host has written without its peer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forks: Vec<DataFork>,
 }
 
-/// A data generation that a host has begun without its peer, as older releases note it.
+/// A data generation that a host has begun without its peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFork {
     /// What a failover on the peer would have noted.

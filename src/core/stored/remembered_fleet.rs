@@ -35,17 +35,17 @@ struct RememberedHost {
     peers: Vec<HostName>,
     /// The domUs on DRBD that it was running, was waiting to start, or had sent away.
     domus: Vec<DomuName>,
-    /// Its maintenance, with the end and the reason. Releases before 0.6.0 drop this.
+    /// Its maintenance, with the end and the reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<String>,
     /// For the domUs whose last mark there is a `start`, that serial. They drop this too.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
     /// The domUs that it has run while a host without their disks had a guest of the same name. Only
-    /// the host itself notes them. Releases before 0.7.0 drop this.
+    /// the host itself notes them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     beside_namesakes: BTreeMap<DomuName, NameClaim>,
-    /// The domUs that it wanted running, and did not have. Releases before 0.7.0 drop this.
+    /// The domUs that it wanted running, and did not have.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     down: Vec<DomuName>,
     /// The hosts that count as dead there, with the generations at which their disks parted. They
@@ -53,7 +53,7 @@ struct RememberedHost {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     dead: BTreeMap<HostName, BTreeMap<ResourceName, BitmapUuids>>,
     /// The hosts that `setup ALL` has joined to it, and to which no chain of `peers` leads. Only the
-    /// host itself notes them. Releases before 0.8.0 drop this.
+    /// host itself notes them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     distant_members: Vec<HostName>,
 }

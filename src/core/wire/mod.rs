@@ -14,7 +14,8 @@ pub mod stream;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a host can do with a memory stream. Older versions do not send this.
+/// What a host can do with a memory stream. `frames` and `zstd` are always true, and only
+/// 0.9.0 reads them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireAbilities {
     /// The host receives frames, and takes [`options::WireOptions`] with a request to send.
@@ -22,7 +23,6 @@ pub struct WireAbilities {
     /// The host's processor has instructions for AES.
     pub aes: bool,
     /// The host unpacks [`frames::Packing::Zstd`].
-    #[serde(default)]
     pub zstd: bool,
 }
 
@@ -58,12 +58,6 @@ impl fmt::Display for WireTotals {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_peer_that_does_not_name_zstd_has_none() {
-        let text = r#"{"frames":true,"aes":true}"#;
-        assert!(!serde_json::from_str::<WireAbilities>(text).unwrap().zstd);
-    }
 
     #[test]
     fn totals_are_found_behind_a_part_of_another_line() {

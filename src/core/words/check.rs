@@ -15,8 +15,6 @@ pub enum Check {
     Interrupted,
     /// The target can be reached, is the host that was meant, and accepts domUs.
     Host,
-    /// The releases of this program on the two hosts work together.
-    Protocol,
     /// Both hosts have the same toolstack.
     Toolstack,
     /// No other command is working on the domU.
@@ -54,7 +52,7 @@ enum SnapshotsNeeded {
 
 impl Check {
     /// Each check, with the text that `--json` calls `expected`, and the snapshots that it needs.
-    const ALL: [(Check, &str, SnapshotsNeeded); 17] = [
+    const ALL: [(Check, &str, SnapshotsNeeded); 16] = [
         (
             Check::Domu,
             "a running domU with an entry in migrate-tab.txt",
@@ -66,11 +64,6 @@ impl Check {
             SnapshotsNeeded::Source,
         ),
         (Check::Host, "a reachable peer", SnapshotsNeeded::Both),
-        (
-            Check::Protocol,
-            "the same version on both hosts",
-            SnapshotsNeeded::Both,
-        ),
         (
             Check::Toolstack,
             "the same toolstack on both hosts",

@@ -58,8 +58,6 @@ pub(crate) enum OwnCommand<'a> {
     // Starting and stopping.
     /// `xen-migrate start`, which also takes back a `stop`.
     Start(&'a DomuName),
-    /// `xen-drbd-auto start DOMU`, for a release without `xen-migrate start`.
-    StartAsAtBoot(&'a DomuName),
     /// `xen-drbd-auto` with this verb.
     Autostart(&'static str),
     Stop(&'a DomuName),
@@ -106,8 +104,6 @@ pub(crate) enum OwnCommand<'a> {
     /// The whole failover of a dead host that has a switch.
     FailoverByPower(&'a HostName),
     NotDead(&'a HostName),
-    /// The same for a host whose release may lack `failover HOST`.
-    NotDeadInAnyRelease(&'a HostName),
     Power(&'a HostName),
     PowerOn(&'a HostName),
 }
@@ -175,7 +171,6 @@ impl fmt::Display for OwnCommand<'_> {
             }
             OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
-            OwnCommand::StartAsAtBoot(domu) => write!(f, "xen-drbd-auto start {domu}"),
             OwnCommand::Autostart(verb) => write!(f, "xen-drbd-auto {verb}"),
             OwnCommand::Status => write!(f, "xen-migrate status"),
             OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
@@ -244,9 +239,6 @@ impl fmt::Display for OwnCommand<'_> {
             }
             OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
             OwnCommand::NotDead(host) => write!(f, "xen-migrate failover {host} --not-dead"),
-            OwnCommand::NotDeadInAnyRelease(host) => {
-                write!(f, "xen-migrate failover ALL --host {host} --not-dead")
-            }
         }
     }
 }

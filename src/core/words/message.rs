@@ -57,8 +57,6 @@ pub enum MessagePart {
     /// An English sentence, as it stands in the catalog, with `{}` for each placeholder, and the
     /// values that fill them.
     Sentence(Cow<'static, str>, Vec<Message>),
-    /// English text that an older release has stored or sent without its parts.
-    OfOlderRelease(String),
 }
 
 /// Makes a [`Message`] of a sentence with `{}` placeholders, and their values: names, numbers or
@@ -122,11 +120,6 @@ impl Message {
         Message(vec![MessagePart::Command(text.into())])
     }
 
-    /// English text that an older release has stored or sent without its parts.
-    pub fn of_older_release(text: impl Into<String>) -> Message {
-        Message(vec![MessagePart::OfOlderRelease(text.into())])
-    }
-
     pub(crate) fn of_parts(parts: Vec<MessagePart>) -> Message {
         Message(parts)
     }
@@ -160,9 +153,7 @@ impl Message {
         let mut text = String::new();
         for part in &self.0 {
             match part {
-                MessagePart::Plain(plain)
-                | MessagePart::Command(plain)
-                | MessagePart::OfOlderRelease(plain) => {
+                MessagePart::Plain(plain) | MessagePart::Command(plain) => {
                     text += plain;
                 }
                 MessagePart::Sentence(sentence, values) => {

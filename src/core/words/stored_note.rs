@@ -3,17 +3,16 @@
 //! A message consists of parts: sentences that can be translated, commands, and plain text. A note
 //! is a message with advice. Each is stored twice:
 //!
-//! * As English text, which is all that older releases read. `as_lines` and `from_text` are the
-//!   helpers for serde.
-//! * As its parts, under a key that those releases ignore, so that a newer reader can translate it
-//!   and tell the advice apart. See [`StoredMessage`] and [`StoredNote`].
+//! * As English text, for people and for programs. `as_lines` is a helper for serde.
+//! * As its parts, so that the reader can translate it and tell the advice apart. See
+//!   [`StoredMessage`] and [`StoredNote`].
 
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::{Message, MessagePart};
 use crate::core::words::names::HostName;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
-/// For `#[serde(with)]`: a note as older releases have it in the boot state. That is one text,
+/// For `#[serde(with)]`: a note in the boot state. That is one text,
 /// with each advice on an indented line.
 pub(crate) mod as_lines {
     use crate::core::words::advice::{Advice, Note};
@@ -31,12 +30,12 @@ pub(crate) mod as_lines {
     }
 
     pub(super) fn parse(text: &str) -> Note {
-        let mut lines = text.split("\n  ").map(Message::of_older_release);
+        let mut lines = text.split("\n  ").map(Message::plain);
         Note::new(lines.next().unwrap_or_default(), lines.map(Advice::Do))
     }
 }
 
-/// For `#[serde(with)]`: messages as 0.5.0 has them in the record of a fence.
+/// For `#[serde(with)]`: the messages in the record of a fence.
 pub(crate) mod as_paragraphs {
     use crate::core::words::message::Message;
     use crate::msg;
@@ -72,11 +71,6 @@ pub(crate) mod as_paragraphs {
     }
 }
 
-/// For `#[serde(deserialize_with)]`: a message as older releases have it in the boot state.
-pub(crate) fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
-    String::deserialize(deserializer).map(Message::of_older_release)
-}
-
 /// The parts of a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredMessage(Vec<StoredPart>);
@@ -93,8 +87,8 @@ enum StoredPart {
         sentence: String,
         values: Vec<StoredMessage>,
     },
-    /// Text that an older release has written without parts.
-    OfOlderRelease {
+    /// Another form of `Plain`, which is only read.
+    English {
         english: String,
     },
     /// A kind that a later release has added. It must not make the whole answer unreadable.
@@ -126,9 +120,6 @@ impl StoredPart {
                 sentence: sentence.to_string(),
                 values: values.iter().map(StoredMessage::of).collect(),
             },
-            MessagePart::OfOlderRelease(english) => StoredPart::OfOlderRelease {
-                english: english.clone(),
-            },
         }
     }
 
@@ -140,7 +131,7 @@ impl StoredPart {
                 let values = values.iter().map(StoredMessage::to_message).collect();
                 MessagePart::Sentence(sentence.clone().into(), values)
             }
-            StoredPart::OfOlderRelease { english } => MessagePart::OfOlderRelease(english.clone()),
+            StoredPart::English { english } => MessagePart::Plain(english.clone()),
             StoredPart::Unknown(value) => MessagePart::Plain(value.to_string()),
         }
     }
@@ -260,8 +251,12 @@ mod tests {
     #[test]
     fn each_kind_of_part_is_read_back_as_it_was() {
         let inner = msg!("DRBD {} is down", "web");
-        let older = Message::of_older_release("as it was");
-        let message = msg!("{}: {} ({})", inner, Message::command("xl list"), older);
+        let message = msg!(
+            "{}: {} ({})",
+            inner,
+            Message::command("xl list"),
+            "as it was"
+        );
         let json = serde_json::to_string(&StoredMessage::of(&message)).unwrap();
         let read = serde_json::from_str::<StoredMessage>(&json).unwrap();
         assert_eq!(read.to_message(), message);
@@ -269,7 +264,7 @@ mod tests {
             serde_json::to_string(&StoredMessage::of(&read.to_message())).unwrap(),
             json
         );
-        let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],[{"english":"as it was"}]]}]"#;
+        let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],["as it was"]]}]"#;
         assert_eq!(json, expected);
     }
 

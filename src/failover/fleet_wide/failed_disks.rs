@@ -4,7 +4,6 @@
 use super::output::report_left_for_old_data;
 use super::parts::PartRunner;
 use crate::core::fleet::{Consent, Fleet};
-use crate::core::host_facts::contact::Ability;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -88,10 +87,11 @@ pub(super) fn run(
         job,
         fleet,
     };
-    let (commanded, left): (Vec<_>, Vec<_>) =
-        plan.starts.iter().cloned().partition(|(_, there)| {
-            runner.can_command(there) && runner.supports(there, Ability::FailoverByHostName)
-        });
+    let (commanded, left): (Vec<_>, Vec<_>) = plan
+        .starts
+        .iter()
+        .cloned()
+        .partition(|(_, there)| runner.can_command(there));
     plan.starts = commanded;
     result.merge(runner.start_shares(&plan));
     for (domu, there) in &left {

@@ -74,7 +74,7 @@ pub(super) fn run(
     };
     if !to_declare.is_empty() {
         declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
-        runner.prepare_others(&selection.declaration.hosts, result);
+        runner.prepare_others(&selection.declaration.hosts);
     }
     let starts = start_planned(&runner, plan);
 

@@ -4,7 +4,6 @@ use super::Starts;
 use super::parts::PartRunner;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, RoomPlan};
-use crate::core::inventory::Inventory;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -210,24 +209,6 @@ pub(super) fn report_not_declared(context: Context<'_>, job: &Job, result: &mut 
     );
     let again = Advice::If(msg!("that is resolved"), failover_all_command(job));
     report_problem(context, Note::new(text, [again]), result);
-}
-
-pub(super) fn report_stall_on_older_host(
-    context: Context<'_>,
-    there: &Inventory,
-    dead: &[HostName],
-    result: &mut FailoverResult,
-) {
-    let stalled = unique(
-        dead.iter()
-            .flat_map(|host| there.resources_stalled_by(host)),
-    );
-    let text = msg!(
-        "{} has an older xen-migrate, which ends no stall.",
-        there.host
-    );
-    let resume = Advice::Fix(format!("drbdadm resume-io {}", join(stalled, " ")));
-    report_problem(context, Note::new(text, [resume.on(&there.host)]), result);
 }
 
 pub(super) fn report_left_for_old_data(

@@ -4,9 +4,7 @@
 //! Each part is a `failover ALL` with hidden options, in a worker process of its own. The worker
 //! for another host passes its command on, and so do its signals.
 
-use super::output;
-use crate::core::fleet::{Consent, Fleet, RoomPlan};
-use crate::core::host_facts::contact::Ability;
+use crate::core::fleet::{Fleet, RoomPlan};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::Advice;
@@ -16,7 +14,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::cluster_checks;
-use crate::failover::job::{Job, Part, Reader, Voucher, Work};
+use crate::failover::job::{Job, Part, Voucher, Work};
 use crate::failover::overlooked;
 use crate::failover::views;
 use crate::failover::whole_host::{self, ask, declaration, select, workers};
@@ -147,7 +145,7 @@ impl<'a> PartOutput<'a> {
         true
     }
 
-    /// The result for a share. A part that was cut off sends none, and nor does an older host.
+    /// The result for a share. A part that was cut off sends none.
     fn result_of_share(mut self, share: &[DomuName]) -> FailoverResult {
         self.result.domus.retain(|domu, _| share.contains(domu));
         for domu in share {
@@ -186,15 +184,6 @@ impl PartRunner<'_> {
         *host == self.fleet.here.host || self.fleet.accepts_commands(host)
     }
 
-    pub(super) fn supports(&self, host: &HostName, ability: Ability) -> bool {
-        let inventory = self.fleet.inventory_of(host);
-        inventory.is_some_and(|it| it.release().supports(ability))
-    }
-
-    fn is_older(&self, host: &HostName) -> bool {
-        !self.supports(host, Ability::FailoverResults)
-    }
-
     fn argv(&self, host: &HostName, part: Part) -> Vec<String> {
         let is_elsewhere = *host != self.fleet.here.host;
         let on = is_elsewhere.then(|| self.fleet.contact_name_of(host).clone());
@@ -203,26 +192,12 @@ impl PartRunner<'_> {
             // That host has a key of its own.
             job.denied_by.clear();
         }
-        if self.is_older(host) {
-            job.reader = Reader::Person;
-            job.silent.clear();
-        }
-        // An older release takes one consent for its whole share.
-        if let Work::Part {
-            part: Part::Share(domus),
-            ..
-        } = &job.work
-            && !self.supports(host, Ability::NamedConsent)
-            && domus.iter().any(|domu| job.consent.covers(domu))
-        {
-            job.consent = Consent::All;
-        }
         job.argv(self.context)
     }
 
     /// Has the other hosts end their stalls. If the cluster does not run here, one on which it does
     /// tells it of `--except`.
-    pub(super) fn prepare_others(&self, dead: &[HostName], result: &mut FailoverResult) {
+    pub(super) fn prepare_others(&self, dead: &[HostName]) {
         let (context, job) = (self.context, self.job);
         if job.is_dry_run || job.is_unattended() {
             return;
@@ -232,9 +207,7 @@ impl PartRunner<'_> {
         for there in &self.fleet.inventories()[1..] {
             let (host, is_stalled) = (&there.host, there.has_stall_by(dead));
             let runs_cluster = there.cluster.as_ref().is_some_and(|it| it.status.is_some());
-            if self.is_older(host) && is_stalled {
-                output::report_stall_on_older_host(context, there, dead, result);
-            } else if !self.is_older(host) && (is_stalled || (must_tell && runs_cluster)) {
+            if is_stalled || (must_tell && runs_cluster) {
                 must_tell &= !(runs_cluster && self.can_command(host));
                 hosts.push(host);
             }

@@ -3,7 +3,6 @@
 
 use crate::core::failover::{Declaration, FailoverPlan};
 use crate::core::fleet::Domu;
-use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::snapshot::DomuSnapshot;
@@ -61,10 +60,10 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
     if let Err(why) = own_notes::note_all(context.system, accepted) {
         context.warn(msg!("Warning: {}", why));
     }
-    // The next list would tell them too, but older releases heed only this request.
+    // A list would bring them the consent, but not end the signs of notes that they have lost.
     let domu = checked.domu_in_fleet();
     for there in &domu.hosts[1..] {
-        if there.release.supports(Ability::DataGenerations) && !there.disks.is_empty() {
+        if !there.disks.is_empty() {
             let peer = RemoteHost::new(context.system, domu.here().host, there.host);
             if let Err(error) = peer.request_lifecycle(&domu.name, &LifecycleRequest::AcceptOldData)
             {

@@ -44,7 +44,6 @@ pub(crate) fn prepare(
     if let Err(failure) = tell_cluster::keep_excepted_off(context.system, job, fleet) {
         context.err(failure.text());
     }
-    tell_cluster::warn_of_older_coordinator(context, job, fleet);
 }
 
 pub(super) fn declare_after_starts(

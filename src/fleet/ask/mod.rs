@@ -132,7 +132,7 @@ pub(crate) fn ask_for_snapshots(
     let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope, NO_ASKER)?;
     here.snapshots = vec![snapshot.clone()];
     // A plain inventory has a snapshot of a domU only if there is something unusual about it. With
-    // `health`, which asks for all that `check` needs, every release sends one.
+    // `health`, which asks for all that `check` needs, it has one for each.
     let scope_for_others = InventoryScope {
         includes_health: true,
         ..scope
@@ -209,10 +209,13 @@ pub(crate) fn ask_with_optional_hosts(
         unrelated_hosts,
         ..Fleet::new(here, answers)
     };
-    // Only a host that has answered is a witness, and only a silent one needs any.
+    // Only a host that has answered, in whatever version, is a witness, and only a silent one needs any.
+    let is_witness = |host: &HostName| {
+        fleet.has_answered(host) || fleet.unsupported_hosts().any(|it| it == host)
+    };
     peers
         .probe_results
-        .retain(|result| fleet.has_answered(&result.witness) && fleet.may_be_dead(&result.host));
+        .retain(|result| is_witness(&result.witness) && fleet.may_be_dead(&result.host));
     fleet.probe_results = peers.probe_results;
     declarations::end_for_responding_hosts(system, &mut fleet);
     let (here, answers) = (&fleet.here, fleet.others.iter().flat_map(|it| &it.answer));

@@ -4,14 +4,14 @@ use crate::core::drbd::links::links;
 use crate::core::fleet::Fleet;
 use crate::core::words::names::{ResourceName, add_missing};
 use crate::drbd::get_gi::ReadAhead;
-use crate::host::left_behind::{Disks, older_releases};
+use crate::host::left_behind::Disks;
 use crate::system::System;
 
 /// Saves the records of the others, because they may not answer at the next start. Each inventory then
 /// names its disks that have old data by the record of any host.
 pub(super) fn share(system: &dyn System, fleet: &mut Fleet) {
     let answers = fleet.others.iter().flat_map(|other| &other.answer);
-    let told = Vec::from_iter(answers.map(|it| (&it.host, older_releases::in_inventory(it))));
+    let told = Vec::from_iter(answers.map(|it| (&it.host, it.left_behind.clone())));
     let here = &fleet.here;
     let mut record = here.left_behind.clone();
     for (_, of_other) in &told {

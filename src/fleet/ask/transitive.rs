@@ -5,7 +5,6 @@ use super::{FleetRequest, WithoutKey};
 use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
 use crate::core::stored::rename::HostRename;
-use crate::core::words::advice::Advice;
 use crate::core::words::names::{HostName, add_host};
 use crate::host::observe::renames;
 use crate::host::peers::Peers;
@@ -190,27 +189,18 @@ fn no_key(system: &dyn System, host: &HostName, rename: Option<HostRename<'_>>) 
 /// Converts the error of a request. Its text leaves out the name of the host, which the caller
 /// prints.
 fn no_answer(error: PeerError) -> NoAnswer {
-    if error.is_unknown_request() {
-        return NoAnswer {
-            kind: NoAnswerKind::Responded,
-            detail: printable(&format!(
-                "has an older xen-migrate ({})",
-                error.detail.english()
-            )),
-            advice: Some(Advice::Do(msg!("Install the same version on all hosts."))),
-        };
-    }
     let kind = match error.fault {
         PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
         PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
         PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
         PeerFault::Unreachable(SshFailure::HostKeyChanged) => NoAnswerKind::OtherMachine,
+        PeerFault::UnsupportedVersion => NoAnswerKind::UnsupportedVersion,
         _ if error.is_key_denied() => NoAnswerKind::KeyDenied,
         // Any other failure, such as a lost connection, is no reason to take the host for dead.
         _ => NoAnswerKind::Responded,
     };
     let text = match error.fault {
-        PeerFault::Unreachable(_) => error.detail.english(),
+        PeerFault::Unreachable(_) | PeerFault::UnsupportedVersion => error.detail.english(),
         _ => error.reason(),
     };
     NoAnswer {

@@ -8,7 +8,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::left_behind::older_releases;
+use crate::host::left_behind::in_domu_notes;
 use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
@@ -24,8 +24,8 @@ pub(crate) fn full_inventory(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    // An inventory with the health, as for `check`, is made separately. Older peers expect the
-    // domUs' block devices in it, and `inventory_for_status` leaves those out.
+    // An inventory with the health, as for `check`, is made separately. It needs the
+    // domUs' block devices, and `inventory_for_status` leaves those out.
     if scope.includes_health {
         own_inventory::inspect(context, scope, asker)
     } else {
@@ -103,7 +103,7 @@ impl LocalStatus {
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         // A standby does not list a domU, but a start elsewhere has to hear of its notes.
-        let in_doubt = older_releases::domus_in_doubt(context.system, &host_state);
+        let in_doubt = in_domu_notes::domus_in_doubt(context.system, &host_state);
         add_missing(&mut listed, in_doubt);
         listed.retain(|domu| scope.includes(domu));
         let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
@@ -137,7 +137,7 @@ impl LocalStatus {
     }
 
     /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
-    /// disks that the domU's config lacks, a reboot, a lost uplink, abandoned data, or a problem.
+    /// disks that the domU's config lacks, a reboot, a lost uplink, lost notes, or a problem.
     fn snapshots_worth_sending(&self) -> Vec<DomuSnapshot> {
         let here = &self.fleet.here;
         let configured: HashSet<_> = here
@@ -157,10 +157,6 @@ impl LocalStatus {
                 || snapshot.is_rebooting
                 || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())
                 || snapshot.lacks_an_uplink()
-                || snapshot
-                    .notes
-                    .as_ref()
-                    .is_some_and(|it| !it.abandoned.is_empty())
                 || snapshot.lost_notes.is_some()
                 || !domu.problems().is_empty()
             {

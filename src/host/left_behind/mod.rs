@@ -1,10 +1,10 @@
 //! Keeps this host's record of the generations that were left behind, and compares the disks here
 //! with it. [`crate::core::stored::left_behind`] has the rules.
 //!
-//! [`own_notes`] writes what this host sees and does, and [`older_releases`] is the edge to the
-//! formats that came before.
+//! [`own_notes`] writes what this host sees and does, and [`in_domu_notes`] brings in what earlier
+//! releases have stored elsewhere.
 
-pub(crate) mod older_releases;
+pub(crate) mod in_domu_notes;
 pub(crate) mod own_notes;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
@@ -33,7 +33,7 @@ pub(crate) const RECORD: Record<LeftBehind> = Record::new(
 /// What can be read of the record. A permission also needs [`Record::read_whole`] to succeed.
 pub(crate) fn read(system: &dyn System) -> LeftBehind {
     let mut record = RECORD.known_entries(system);
-    record.merge(&older_releases::read(system));
+    record.merge(&in_domu_notes::read(system));
     record
 }
 
@@ -43,15 +43,17 @@ fn change(
     if_full: IfFull,
     edit: impl FnOnce(&mut LeftBehind, Moment),
 ) -> Result<(), Message> {
-    let in_notes = older_releases::read(system);
-    let mut ended = LeftBehind::default();
-    let saved = RECORD.update_with(system, if_full, |record| {
+    let mut has_moved_entries = false;
+    RECORD.update_with(system, if_full, |record| {
+        let in_notes = in_domu_notes::read(system);
+        has_moved_entries = !in_notes.is_empty();
         record.merge(&in_notes);
         edit(record, Moment::from(system.now()));
-        ended = in_notes;
-        ended.retain(|entry| !record.contains(entry));
-    });
-    saved.and(older_releases::remove(system, &ended))
+    })?;
+    if has_moved_entries {
+        in_domu_notes::clear(system)?;
+    }
+    Ok(())
 }
 
 /// The replicas of this host, and the way to their metadata.

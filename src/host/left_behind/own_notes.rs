@@ -1,6 +1,6 @@
 //! Notes the generations from which this host goes on, and the consents that are given here.
 
-use super::{Disks, RECORD, change, older_releases, read};
+use super::{Disks, RECORD, change, read};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
@@ -10,14 +10,24 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::domu_notes;
 use crate::host::store::record::IfFull;
 use crate::system::System;
 
 pub(crate) fn note_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
+    note(system, IfFull::SpareFile, entries)
+}
+
+/// For what nobody could tell this host again after a reboot.
+fn note_for_good(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
+    note(system, IfFull::KeepTwice, entries)
+}
+
+fn note(system: &dyn System, if_full: IfFull, entries: Vec<Entry>) -> Result<(), Message> {
     if entries.is_empty() {
         return Ok(());
     }
-    change(system, IfFull::SpareFile, |record, now| {
+    change(system, if_full, |record, now| {
         for entry in entries {
             record.note(entry, now);
         }
@@ -128,11 +138,7 @@ impl Disks<'_> {
         if found.is_empty() {
             return Ok(());
         }
-        let saved = change(self.system, IfFull::KeepTwice, |record, now| {
-            for entry in &found {
-                record.note(entry.clone(), now);
-            }
-        });
+        let saved = note_for_good(self.system, found.clone());
         let known = RECORD.known_entries(self.system);
         if found.iter().all(|it| known.contains(it)) && !RECORD.is_only_in_memory(self.system) {
             return Ok(());
@@ -154,15 +160,14 @@ pub(crate) fn forget(
     domu: &DomuName,
     is_its_disk: impl Fn(&ResourceName) -> bool,
 ) -> Result<(), Message> {
-    let in_notes = older_releases::forget(system, domu);
-    let in_record = change(system, IfFull::SpareFile, |record, _| {
+    domu_notes::record(domu).forget_lost_change(system);
+    change(system, IfFull::SpareFile, |record, _| {
         record.retain(|it| {
             it.cause == EntryCause::Accepted
                 || !is_its_disk(&it.data.resource)
                 || !it.concerns(domu)
         });
-    });
-    in_notes.and(in_record)
+    })
 }
 
 /// Notes what a failover of the domU leaves behind on a dead host.
@@ -184,18 +189,12 @@ pub(crate) fn note_failover(
             ));
         }
     }
-    let in_record = note_all(system, entries.clone());
-    older_releases::save(system, domu, &entries[0]).and(in_record)
+    note_for_good(system, entries)
 }
 
 /// Notes the forks of these resources. DRBD shows one only until it connects, which at a boot may be
 /// before anything else runs. So they are noted while the guest still runs, too.
-pub(crate) fn note_forks(
-    system: &dyn System,
-    here: &HostState,
-    domu: &DomuName,
-    names: &[ResourceName],
-) {
+pub(crate) fn note_forks(system: &dyn System, here: &HostState, names: &[ResourceName]) {
     let disks = here.drbd.disks(system, &here.host);
     for name in names {
         if let Some(resource) = disks.find(name).filter(|(_, it)| may_fork_unnoticed(it))
@@ -209,8 +208,7 @@ pub(crate) fn note_forks(
             let host = here.host.clone();
             let fork = Entry::fork(OldGeneration { host, ..left }, current.uuids);
             if !is_chosen && !known.contains(&fork) {
-                let in_record = note_all(system, vec![fork.clone()]);
-                system.log_error(older_releases::save(system, domu, &fork).and(in_record));
+                system.log_error(note_for_good(system, vec![fork]));
             }
         }
     }
@@ -220,7 +218,7 @@ pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState)
     if here.drbd.conf.resources.iter().any(may_fork_unnoticed) {
         let configs = here.all_configs(system).iter();
         for config in configs.filter(|it| here.has_domain(&it.domu)) {
-            note_forks(system, here, &config.domu, &config.resources);
+            note_forks(system, here, &config.resources);
         }
     }
 }

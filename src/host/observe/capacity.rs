@@ -179,7 +179,7 @@ impl HostState {
             // qemu is looked for only if the domU needs it.
             has_qemu: needs.qemu.then(|| details::has_qemu(system)),
             has_uefi_firmware: needs.uefi.then(|| details::has_uefi_firmware(system)),
-            pci_models: Some(pci_models.unwrap_or_default()),
+            pci_models: pci_models.unwrap_or_default(),
             cards: config
                 .settings
                 .iter()

@@ -1,7 +1,6 @@
 //! Gathers the [`Health`] of this host: what `check` needs to know beyond the usual inventory, such
 //! as DRBD's module parameters and the services that start at boot.
 
-use crate::core::host_facts::network::Bridges;
 use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::words::names::{HostName, ResourceName, unique};
@@ -92,8 +91,7 @@ pub(super) fn inspect(
         // Only DRBD's own service makes the boot wait for the peers.
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.conf.waits_at_boot,
-        xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
-        bridges_without_uplink: bridges_without_uplink(host_state.bridges(system)),
+        xendomains: Xendomains::inspect(system).snapshot(system, configs),
         hosts_named_instead: other_hosts_in_drbd_conf,
         xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
@@ -108,7 +106,7 @@ pub(super) fn inspect(
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),
         resources,
         after_split_brain: drbd.conf.after_split_brain.clone(),
-        connection_terms: Some(connection_terms),
+        connection_terms,
         promoted_at_boot: drbd.conf.promoted_at_boot.clone(),
         managed_by_linstor: drbd.conf.managed_by_linstor.clone(),
         with_our_handler: drbd.conf.with_our_handler.clone(),
@@ -215,14 +213,6 @@ fn shows_no_space(df: &str) -> bool {
         return false;
     };
     size > 0 && size.saturating_sub(used) <= MOST_KEPT_KIB.min(size / 100 * 3)
-}
-
-/// The bridges whose uplink is absent or down.
-fn bridges_without_uplink(bridges: &Bridges) -> Vec<String> {
-    let cut_off = bridges
-        .iter()
-        .filter(|(_, bridge)| bridge.uplink.is_missing());
-    cut_off.map(|(name, _)| name.clone()).collect()
 }
 
 /// A boolean parameter of a kernel module.

@@ -18,6 +18,7 @@ use crate::system::System;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
 use std::io::ErrorKind;
+use std::path::Path;
 use std::str::FromStr;
 
 /// A file that has failed the audit, because it is damaged or cannot be read.
@@ -64,15 +65,15 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
 }
 
 impl FileAudit<'_> {
-    /// Reads a file, if it exists. `fault` returns what is wrong with its text.
-    pub(super) fn check_text(
+    /// Reads a file, if it exists. `fault` returns what is wrong with it.
+    pub(super) fn check_file(
         &mut self,
         file: OwnFile,
         path: &str,
-        fault: impl Fn(&str) -> Option<Message>,
+        fault: impl Fn(&[u8]) -> Option<Message>,
     ) {
-        let why = match self.system.read_text(path) {
-            Ok(text) => fault(&text),
+        let why = match self.system.read(Path::new(path)) {
+            Ok(bytes) => fault(&bytes),
             Err(why) if why.kind() == ErrorKind::NotFound => None,
             Err(why) => Some(why.into()),
         };
@@ -88,8 +89,8 @@ impl FileAudit<'_> {
 
     /// Reads a file that has a `T` in JSON.
     pub(super) fn check_json<T: DeserializeOwned>(&mut self, file: OwnFile, path: &str) {
-        self.check_text(file, path, |text| {
-            let error = serde_json::from_str::<T>(text).err()?;
+        self.check_file(file, path, |bytes| {
+            let error = serde_json::from_slice::<T>(bytes).err()?;
             Some(at_line(error.line()))
         });
     }
@@ -99,11 +100,11 @@ impl FileAudit<'_> {
         &mut self,
         file: OwnFile,
         path: &str,
-        is_valid: impl Fn(&str) -> bool,
+        is_valid: impl Fn(&[u8]) -> bool,
     ) {
-        self.check_text(file, path, |text| {
-            let mut lines = text.lines();
-            let index = lines.position(|line| !line.trim().is_empty() && !is_valid(line))?;
+        self.check_file(file, path, |bytes| {
+            let mut lines = bytes.split(|byte| *byte == b'\n');
+            let index = lines.position(|line| !line.trim_ascii().is_empty() && !is_valid(line))?;
             Some(at_line(index + 1))
         });
     }

@@ -40,7 +40,7 @@ const TIMER_RUNS_WITHIN_SECONDS: u64 = 10 * 60;
 
 /// Reads a JSON file. `None` if it is missing or damaged.
 fn read<T: DeserializeOwned>(system: &dyn System, path: &str) -> Option<T> {
-    serde_json::from_str(&system.read_text(path).ok()?).ok()
+    serde_json::from_slice(&system.read(Path::new(path)).ok()?).ok()
 }
 
 /// Writes a file, unless it has this value already.

@@ -1,12 +1,11 @@
 //! Reads and writes the [`DomuNotes`] of this host: a small JSON file for each domU that has any.
 //!
-//! The notes hold the domU's stop mark, its takeover, which peer has sent its config, and what
-//! [`crate::host::left_behind::older_releases`] keeps there. Marks and
+//! The notes hold the domU's stop mark, its takeover, and which peer has sent its config. Marks and
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
 //!
 //! A file that cannot be read is not overwritten, except to save a stop mark. Saving a takeover
-//! fails, and other changes are dropped without an error; see [`update_with`].
+//! fails, and other changes are dropped without an error; see [`update`].
 
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::notes::{DomuNotes, ReceivedConfig, StopMark, Takeover};
@@ -112,28 +111,18 @@ pub(crate) fn read_errors<'a>(
         .collect()
 }
 
-/// For a change that needs no spare file: its caller hears that it has failed, or repeats it.
-fn update(
-    system: &dyn System,
-    domu: &DomuName,
-    change: impl FnOnce(&mut DomuNotes),
-) -> Result<(), Message> {
-    update_with(system, domu, IfFull::KeepOld, change)
-}
-
-/// Changes the notes under a lock.
+/// Changes the notes under a lock. There is no spare file: the caller hears of a failure.
 ///
 /// A file that cannot be read may have a mark that keeps the domU off. So it is replaced only by a
 /// change that sets a mark. Any other change goes only to its duplicate.
-pub(in crate::host) fn update_with(
+pub(in crate::host) fn update(
     system: &dyn System,
     domu: &DomuName,
-    if_full: IfFull,
     change: impl FnOnce(&mut DomuNotes),
 ) -> Result<(), Message> {
     let record = record(domu);
     if record.read(system).is_ok() {
-        return record.update_with(system, if_full, change);
+        return record.update_with(system, IfFull::KeepOld, change);
     }
     let _lock = record.lock(system)?;
     if why_both_are_lost(system, domu).is_some() {

@@ -153,10 +153,10 @@ pub(crate) fn worker_options(context: Context<'_>) -> Vec<String> {
     options
 }
 
-/// The text of the history. It is empty if there is no file yet.
-pub(crate) fn read(system: &dyn System) -> io::Result<String> {
-    match system.read_text(PATH) {
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+/// The file of the history. It is empty if there is none yet.
+pub(crate) fn read(system: &dyn System) -> io::Result<Vec<u8>> {
+    match system.read(Path::new(PATH)) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         read => read,
     }
 }
@@ -173,13 +173,13 @@ fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
     let longest_wait = Duration::from_secs(5);
     let _lock = brief_lock(system, "history", "writing the history", longest_wait)
         .map_err(io::Error::other)?;
-    let text = history::with_record_appended(&read(system)?, record);
-    system.replace(Path::new(PATH), text.as_bytes())
+    let file = history::with_record_appended(&read(system)?, record);
+    system.replace(Path::new(PATH), &file)
 }
 
 /// Finds the lines that cannot be parsed, so that `status` reports the damage.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_lines(OwnFile::History, PATH, |line| {
-        serde_json::from_str::<HistoryRecord>(line).is_ok()
+        serde_json::from_slice::<HistoryRecord>(line).is_ok()
     });
 }

@@ -64,8 +64,9 @@ pub(crate) fn why_host_refuses_domus(system: &dyn System) -> Option<Message> {
 
 /// Reports the file as damaged if it has text that does not begin with a time.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_text(OwnFile::Maintenance, PATH, |text| {
-        let is_valid = text.trim().is_empty() || parse_end_time(text).is_some();
+    audit.check_file(OwnFile::Maintenance, PATH, |bytes| {
+        let text = String::from_utf8_lossy(bytes);
+        let is_valid = text.trim().is_empty() || parse_end_time(&text).is_some();
         (!is_valid).then(|| at_line(1))
     });
 }

@@ -294,7 +294,7 @@ impl<T: DeserializeOwned> Record<T> {
         let Some(bytes) = read(system, &path).map_err(unreadable)? else {
             return Ok(None);
         };
-        match serde_json::from_str(&String::from_utf8_lossy(&bytes)) {
+        match serde_json::from_slice(&bytes) {
             Ok(content) => Ok(Some(content)),
             Err(why) => Err(unreadable(msg!("{}: {}", path, why))),
         }

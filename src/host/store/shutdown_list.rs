@@ -21,7 +21,7 @@
 //! before NAME TIME   a domU that is away since TIME
 //! ```
 //!
-//! The file's first line is a comment. Its `--return` is an alias of `--evacuated`.
+//! The file's first line is a comment.
 
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
@@ -238,7 +238,7 @@ impl EvacuatedDomus {
 
     fn text(&self) -> String {
         let mut text =
-            "# What `xen-migrate migrate --shutdown` sent away; `xen-migrate reverse ALL --return` brings it back.\n".to_string();
+            "# What `xen-migrate migrate --shutdown` sent away; `xen-migrate reverse ALL --evacuated` brings it back.\n".to_string();
         for (word, moment) in [("begun", self.begun), ("ended", self.ended)] {
             if let Some(moment) = moment {
                 text += &format!("{word} {moment}\n");
@@ -295,6 +295,7 @@ pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
 /// Reports the lines that are no comment, and from which nothing can be parsed.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_lines(OwnFile::SentAtShutdown, PATH, |line| {
+        let line = &String::from_utf8_lossy(line);
         line.starts_with('#') || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
     });
 }

@@ -299,8 +299,8 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
 /// Audits the duplicate. The state file itself needs no audit: if it is damaged, [`read`] fails,
 /// and the command reports that error.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_text(OwnFile::StateFileCopy, DUPLICATE_PATH, |text| {
-        let faults = status_file::parse(&plain_text::normalized_text(text.as_bytes())).err()?;
+    audit.check_file(OwnFile::StateFileCopy, DUPLICATE_PATH, |bytes| {
+        let faults = status_file::parse(&plain_text::normalized_text(bytes)).err()?;
         Some(at_line(faults.first()?.line as usize))
     });
 }

@@ -15,7 +15,6 @@ use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::configs::lost_at_next_start;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
-use crate::core::right_host::GuestVerb;
 use crate::core::start::StartCause;
 use crate::core::start::restart::{cause, config_obstacle, differing_config};
 use crate::core::stored::history::Operation;
@@ -66,10 +65,6 @@ fn pass_to(
     args: &StopArgs,
 ) -> CommandResult {
     let host = runner.host;
-    if !GuestVerb::Restart.can_be_passed_to(runner.release) {
-        let why = msg!("it is running on {}, which has an older xen-migrate", host);
-        return Err(refused(name, why.into()));
-    }
     standby::send::sync_after_command(context);
     if !fleet.accepts_commands(host) {
         let there = OwnCommand::Restart(name).as_fix().on(host);

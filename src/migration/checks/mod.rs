@@ -71,7 +71,6 @@ pub(crate) fn check(
     Err(refusal_with_hints(
         context,
         source,
-        target,
         migration,
         &ignored,
         &objections,

@@ -3,7 +3,6 @@
 //! help.
 
 use crate::core::batch::BlockedDomu;
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::snapshot::DomuSnapshot;
@@ -57,31 +56,21 @@ pub(crate) fn refusal(
 pub(super) fn refusal_with_hints(
     context: Context<'_>,
     source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
     migration: &Migration,
     ignored: &[Check],
     objections: &[Objection],
 ) -> Failure {
     let domu = &source.domu;
     let mut failure = refusal(context, domu, &migration.to, objections);
-    if can_advise_ignoring(context, target) {
-        failure.append_text(if migration.is_reverse {
-            ignore_hint_for_reverse(context, domu, migration, ignored, objections)
-        } else {
-            precheck::ignore_hint(objections)
-        });
-    }
+    failure.append_text(if migration.is_reverse {
+        ignore_hint_for_reverse(context, domu, migration, ignored, objections)
+    } else {
+        precheck::ignore_hint(objections)
+    });
     if objections.iter().any(|objection| objection.can_move_cold) {
         failure.append_text(cold_move_hint(domu, migration));
     }
     failure
-}
-
-/// Whether to advise `--ignore`. That is of no use if an older version has asked for the domU,
-/// because its `reverse` has no such option.
-fn can_advise_ignoring(context: Context<'_>, target: Option<&DomuSnapshot>) -> bool {
-    context.asked_by.is_none()
-        || target.is_none_or(|target| target.capabilities().supports(Ability::IgnoreOnReverse))
 }
 
 /// The lines with the `reverse` command that gets past these objections; empty if one of them

@@ -140,7 +140,7 @@ fn ensure_running_on_source(
     if runs_without_migration(peer, domu) {
         return Ok(());
     }
-    ask(peer, domu, &boot_request(source, migration))?;
+    ask(peer, domu, &boot_request(migration))?;
     // The source starts nothing while it has a domain of the domU, even a crashed one. So its
     // success does not prove that the domU runs.
     let there = peer.inspect(domu, &[]).map_err(|error| error.message())?;

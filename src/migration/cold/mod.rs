@@ -19,7 +19,6 @@
 mod incoming;
 mod outgoing;
 
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Migration;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::snapshot::DomuSnapshot;
@@ -89,16 +88,10 @@ fn shutdown_timeout(context: Context<'_>) -> Duration {
     context.migrate_flags.timeout.unwrap_or(DEFAULT_TIMEOUT)
 }
 
-/// The request to start the domU, for the host that has sent the snapshot `there`.
-///
-/// It names the resources that the guest has used, so that the host refuses a config that lacks one
-/// of them. An older release does not understand that list, and gets an empty one.
-fn boot_request(there: &DomuSnapshot, migration: &Migration) -> LifecycleRequest {
-    if there.capabilities().supports(Ability::BootWithDisks) {
-        LifecycleRequest::BootForColdMove(migration.affected_resources.clone())
-    } else {
-        LifecycleRequest::BootForColdMove(Vec::new())
-    }
+/// The request to start the domU. It names the resources that the guest has used, so that the host
+/// refuses a config that lacks one of them.
+fn boot_request(migration: &Migration) -> LifecycleRequest {
+    LifecycleRequest::BootForColdMove(migration.affected_resources.clone())
 }
 
 /// Inspects `peer`, and returns whether the domU runs there with no migration in flight. The answer

@@ -150,7 +150,7 @@ fn boot_on_target(
     migration: &Migration,
 ) -> Result<(), Message> {
     let domu = &target.domu;
-    let Err(error) = peer.request_lifecycle(domu, &boot_request(target, migration)) else {
+    let Err(error) = peer.request_lifecycle(domu, &boot_request(migration)) else {
         return Ok(());
     };
     // If the answer was lost or garbled, the start may have worked nevertheless.

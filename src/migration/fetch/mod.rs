@@ -14,7 +14,6 @@ mod request;
 
 use crate::core::action::{Action, Step};
 use crate::core::fleet::{Domu, Problem};
-use crate::core::host_facts::contact::SendMethod;
 use crate::core::migration::{Migration, arrival};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::{MigrationState, Moment};
@@ -57,25 +56,24 @@ pub(super) fn fetch_live(
     let (us, domu) = (&here.host, &here.domu);
     context.step(msg!("{}: {} -> {}", domu, source, us));
     events::emit_begin(context, &found.there, us);
-    let send_method = found.there.capabilities().send_method;
-    prepare(session, send_method, here, source)?;
+    let is_keyless = found.there.has_no_key;
+    prepare(session, is_keyless, here, source)?;
 
-    wire::warn_of_older_source(context, &found.there);
     // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
     // one only with `xl`, and if the peer has a migration key. Otherwise the operator is warned
     // that the timeout has no effect.
-    let has_receiver = send_method == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
+    let has_receiver = !is_keyless && found.there.toolstack == Toolstack::Xl;
     let timeout = context.migrate_flags.live_timeout();
     if timeout.is_some() && !has_receiver {
         wire::warn_that_option_has_no_effect(context, "timeout");
     }
     let reply = ask_to_send(session, &found.peer, words, timeout);
     recording.note_pause(reply.pause);
-    if send_method == SendMethod::Keyless && reply.is_peer_unchanged() && session.is_replicating() {
+    if is_keyless && reply.is_peer_unchanged() && session.is_replicating() {
         let after = session.inspect_here()?;
         return handle_no_arrival(session, &found.peer, here, &after, reply, recording);
     }
-    let (after, has_crashed) = finish_and_inspect(session, send_method, here, found)?;
+    let (after, has_crashed) = finish_and_inspect(session, here, found)?;
     // If the connection to the peer was lost, what this host shows decides.
     let may_have_succeeded = match &reply.answer {
         Ok(code) => *code == 0,
@@ -115,29 +113,23 @@ pub(super) fn fetch_live(
 /// afterwards, and whether the domU has crashed here. `before` is this host before the attempt.
 fn finish_and_inspect(
     session: &mut Session<'_>,
-    send_method: SendMethod,
     before: &DomuSnapshot,
     found: &DomuSearchResult<'_>,
 ) -> CommandResult<(DomuSnapshot, bool)> {
     let context = session.context;
-    match send_method {
+    if !found.there.has_no_key {
         // The peer has cleaned up here, and has watched for a crash.
-        SendMethod::WithKey => {
-            let after = session.inspect_domains()?;
-            let has_crashed = arrival::has_crashed(before, &after);
-            Ok((after, has_crashed))
-        }
-        SendMethod::Keyless => {
-            finish_for_keyless_peer(session, &found.peer)?;
-            let after = session.inspect_here()?;
-            check_disks(&after)?;
-            let has_crashed =
-                crash::has_crashed_on_arrival(context, &found.there, before, &after, || {
-                    session.inspect_here().ok()
-                });
-            Ok((after, has_crashed))
-        }
+        let after = session.inspect_domains()?;
+        let has_crashed = arrival::has_crashed(before, &after);
+        return Ok((after, has_crashed));
     }
+    finish_for_keyless_peer(session, &found.peer)?;
+    let after = session.inspect_here()?;
+    check_disks(&after)?;
+    let has_crashed = crash::has_crashed_on_arrival(context, &found.there, before, &after, || {
+        session.inspect_here().ok()
+    });
+    Ok((after, has_crashed))
 }
 
 /// Does what a peer without a migration key could not do here at the end of the migration. If the

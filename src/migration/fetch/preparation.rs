@@ -4,7 +4,6 @@
 //! so cannot change anything here.
 
 use crate::core::action::{Action, Step};
-use crate::core::host_facts::contact::SendMethod;
 use crate::core::migration::plan;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
@@ -20,19 +19,20 @@ use crate::peer::RemoteHost;
 /// after the link was cut.
 pub(super) fn prepare(
     session: &Session<'_>,
-    send_method: SendMethod,
+    is_keyless: bool,
     here: &DomuSnapshot,
     source: &HostName,
 ) -> CommandResult<()> {
     let now = Moment::from(session.context.system.now());
     let entry = StateEntry::new(&here.domu, MigrationState::Returning, source, now);
-    match send_method {
-        SendMethod::WithKey => session
-            .execute(source, &[Step::here(Action::WriteStateEntry(entry))])
-            .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
-        SendMethod::Keyless => session
+    if is_keyless {
+        session
             .execute(source, &steps_for_keyless_peer(here, entry))
-            .map_err(|why| failed(why).with_advice(Advice::recover(&here.domu))),
+            .map_err(|why| failed(why).with_advice(Advice::recover(&here.domu)))
+    } else {
+        session
+            .execute(source, &[Step::here(Action::WriteStateEntry(entry))])
+            .map_err(|why| failed(msg!("{}\nNo changes made.", why)))
     }
 }
 

@@ -20,7 +20,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join
 use crate::drbd::messages;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::left_behind::{older_releases, own_notes};
+use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -236,7 +236,7 @@ impl SplitRepair<'_> {
         };
         let mut record = LeftBehind::default();
         for end in ends {
-            record.merge(&older_releases::in_snapshot(end));
+            record.merge(&end.left_behind);
         }
         let plan = keep::plan(keeper, ends, &record)?;
         // A move disconnects the only current copy on purpose.

@@ -25,7 +25,6 @@ mod settling;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
-use crate::core::words::advice::Advice;
 use crate::core::words::exit::combined_exit;
 use crate::core::words::exit::failed;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
@@ -114,7 +113,7 @@ pub(crate) fn on_host(
     }
     let peer = RemoteHost::new(context.system, us, host);
     let request = |console: &dyn Console| peer.recover(console, domu);
-    run_on(context, host, Advice::recover(domu), request)
+    run_on(context, request)
 }
 
 /// Ends an interrupted migration on behalf of another command. The operator has not asked for a

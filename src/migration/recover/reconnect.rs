@@ -86,8 +86,7 @@ fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
 }
 
 /// Does an action on this host, on the session's peer or on a third host, and returns whether it
-/// has succeeded. A failure is printed only with `-v`, since an older version refuses these
-/// actions.
+/// has succeeded. A failure is printed only with `-v`.
 fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     let context = session.context;
     let peer = session.peer.as_ref();

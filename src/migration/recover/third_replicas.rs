@@ -33,8 +33,7 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
     let ends = [&here, &there];
     let mut has_connected = false;
     for (host, resource) in disconnected_thirds(&here, &there, migration) {
-        // This host checks whether the third one may connect. That one may have an older release,
-        // which would connect without any check.
+        // This host checks whether the third one may connect. That one does not see both ends.
         let third_host = RemoteHost::new(context.system, &session.us, &host);
         let Ok(third) = third_host.inspect(&session.domu, std::slice::from_ref(resource)) else {
             continue;
@@ -118,15 +117,8 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
 /// Whether `may_connect` lets the third replica connect to both hosts of the migration. `ends`
 /// are their snapshots, with that of this host first.
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
-    let [here, _] = ends;
     ends.iter().all(|end| {
-        let mut towards_third = LinkEnd::of(end, name, &third.host);
-        // The partner or the third host may have an older release, which does not tell its
-        // `after-sb` policies. So those of this host count too. `may_connect` considers the
-        // policies of both sides alike, so it is enough to add them to one.
-        if let Some(replica_here) = here.replica(name) {
-            towards_third = towards_third.with_policies_of(replica_here);
-        }
+        let towards_third = LinkEnd::of(end, name, &third.host);
         let from_third = LinkEnd::of(third, name, &end.host);
         may_connect(&towards_third, &from_third, ConnectIntent::KeepBothSides).is_ok()
     })

@@ -102,7 +102,7 @@ pub(super) fn fail_without_key(
     here: &DomuSnapshot,
     peer: &HostName,
 ) -> Result<(), Failure> {
-    if !here.capabilities().is_keyless() {
+    if !here.has_no_key {
         return Ok(());
     }
     let text = msg!("There is no migration key for {}.", peer);

@@ -110,7 +110,7 @@ struct ReverseFacts<'a> {
 /// send. But in a dry run it is not asked, and a peer that has no migration key cannot inspect this
 /// host.
 fn is_checked_here(context: Context<'_>, there: &DomuSnapshot) -> bool {
-    context.migrate_flags.dry_run || there.capabilities().is_keyless()
+    context.migrate_flags.dry_run || there.has_no_key
 }
 
 /// Checks the cold move to this host and does it. With `--dry-run` it only prints the steps.

@@ -65,7 +65,7 @@ pub(super) fn send(
     let live_transfer = LiveTransfer {
         migration,
         plan: &plan,
-        target_abilities: there.and_then(|there| there.wire_abilities),
+        target_has_aes: there.is_some_and(|there| there.wire_abilities.aes),
         // The target's table entry may limit the pause, too. A target that has asked for the domU
         // has sent its options with the request, so its table entry is not read.
         max_pause_there: there

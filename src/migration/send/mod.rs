@@ -188,8 +188,8 @@ fn result_if_already_away(
     None
 }
 
-/// Sends the domU's config to the target. That may fail, because an older version does not accept
-/// it. The migration is then refused only if the target needs it.
+/// Sends the domU's config to the target. If that fails, the migration is refused only if the
+/// target needs it.
 fn send_config_to_target(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -16,7 +16,6 @@ use crate::core::config::settings::SettingsFile;
 use crate::core::migration::Migration;
 use crate::core::pause::MaxPause;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::wire::WireAbilities;
 use crate::core::words::message::Message;
 use crate::core::words::xen::Toolstack;
 use crate::host::act::hotplug_tasks;
@@ -52,8 +51,8 @@ const SUSPEND_LIMIT: Duration = Duration::from_secs(140);
 pub(crate) struct LiveTransfer<'o> {
     pub migration: &'o Migration,
     pub plan: &'o [Step],
-    /// The abilities of the target. `None`: it has an older version.
-    pub target_abilities: Option<WireAbilities>,
+    /// The target's processor has instructions for AES.
+    pub target_has_aes: bool,
     /// The `--max-pause` of the domU's entry on the target, which holds in both directions.
     pub max_pause_there: Option<MaxPause>,
     pub options: &'o CheckedOptions,
@@ -133,7 +132,7 @@ fn own_transport(
         domu: &here.domu,
         checks,
         shared: &here.shared_resources(),
-        abilities: transfer.target_abilities,
+        target_has_aes: transfer.target_has_aes,
     };
     Some(transport.command_with_pause_limit(context, wire_options, pause_limit))
 }

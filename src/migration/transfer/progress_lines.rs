@@ -36,7 +36,6 @@ impl ProgressLines {
             self.printed_tenths = tenths;
             let now = context.system.clock();
             let elapsed = now.saturating_sub(progress.copying_since);
-            // An older version that runs `reverse` on the peer draws its bar from this line.
             let text = msg!(
                 "  {}: {} % of {} MiB, {} MiB/s",
                 here.domu,

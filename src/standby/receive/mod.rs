@@ -55,7 +55,7 @@ pub(crate) fn receive_list(
     let system = context.system;
     let input = system.read_input(MAX_LIST_BYTES)?;
     // The parser's error is dropped, because it could quote a config with its passwords.
-    let transfer: ListTransfer = serde_json::from_str(&String::from_utf8_lossy(&input))
+    let transfer: ListTransfer = serde_json::from_slice(&input)
         .map_err(|_| msg!("the list of domUs is incomplete or damaged"))?;
     let _lock = domu_lists::lock_received(system)?;
     let host_state = inspect::host_state(system, context.toolstack)?;

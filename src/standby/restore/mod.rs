@@ -20,7 +20,6 @@ mod entries;
 
 use self::configs::RestoredConfig;
 use crate::core::fleet::Fleet;
-use crate::core::host_facts::contact::Ability;
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::stored::notes::{self, StopMark};
@@ -123,9 +122,7 @@ pub(crate) fn plan_restoration(
         plan: Restoration::default(),
     };
     // The first inventory is this host's.
-    let mut standbys = fleet.inventories().split_off(1);
-    standbys.retain(|standby| standby.release().supports(Ability::Lists));
-    for standby in standbys {
+    for standby in &fleet.inventories()[1..] {
         let host = fleet.contact_name_of(&standby.host);
         let peer = RemoteHost::new(system, &host_state.host, host);
         // A standby that does not send the list counts as having an empty one. If it has an entry

@@ -14,7 +14,7 @@ mod first_decision;
 mod marks;
 mod under_lock;
 
-use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::fleet::Fleet;
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
@@ -22,7 +22,7 @@ use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::old_copies;
@@ -61,10 +61,10 @@ impl StartInquiry {
         }
     }
 
-    /// Notes that these hosts have answered the same command before.
-    pub(crate) fn with_answered_hosts(mut self, hosts: &[DomuOnHost<'_>]) -> StartInquiry {
-        for on_host in hosts {
-            self.peers.set_state(on_host.host, PeerState::Answered);
+    /// Notes that these hosts have answered the same command before, in whatever version.
+    pub(crate) fn with_answered_hosts(mut self, hosts: &[&HostName]) -> StartInquiry {
+        for host in hosts {
+            self.peers.set_state(host, PeerState::Answered);
         }
         self
     }
@@ -101,13 +101,7 @@ impl StartInquiry {
         if !shared_resources_of(&planned.disks).is_empty() {
             return self;
         }
-        let resources = all_resources_of(&planned.disks);
-        let may_have_disk = |host: &HostName| {
-            resources.iter().any(|name| {
-                let configured = host_state.drbd.configured_resource(name);
-                configured.is_none_or(|configured| configured.may_have_host(host))
-            })
-        };
+        let may_have_disk = |host: &HostName| may_have_disk(host_state, planned, host);
         let domu = fleet.domu(&planned.domu);
         for asked in &fleet.others {
             match &asked.answer {
@@ -186,6 +180,7 @@ impl StartInquiry {
             // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),
             not_sent_to: self.not_sent_to(&unanswered_hosts),
+            unsupported_hosts: self.unsupported_hosts(host_state, planned, &unanswered_hosts),
             unanswered_hosts,
             declared_dead,
             own_generations: host_state.drbd.generations(system, &cut_off),
@@ -230,6 +225,25 @@ impl StartInquiry {
                 && error.was_not_sent()
             {
                 found.push((host.clone(), error.detail.clone()));
+            }
+        }
+        found
+    }
+
+    /// Those of `hosts` that may keep records of the domU, and have an unsupported version.
+    fn unsupported_hosts(
+        &self,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        hosts: &[HostName],
+    ) -> Vec<Message> {
+        let mut found = Vec::new();
+        for host in hosts {
+            if let PeerState::Failed(error) = self.peers.state(host)
+                && error.fault == PeerFault::UnsupportedVersion
+                && may_know_domu(host_state, planned, host)
+            {
+                found.push(error.message());
             }
         }
         found
@@ -280,7 +294,9 @@ impl StartInquiry {
             // booting may have its sshd and Xen a moment later.
             PeerState::Failed(error) => matches!(
                 error.fault,
-                PeerFault::Refused | PeerFault::Unreachable(SshFailure::NoSession)
+                PeerFault::Refused
+                    | PeerFault::UnsupportedVersion
+                    | PeerFault::Unreachable(SshFailure::NoSession)
             ),
             PeerState::Skipped | PeerState::Silent(_) | PeerState::NotReachedByProbe => false,
         }
@@ -314,6 +330,19 @@ fn hosts_to_ask(
         }
     }
     hosts
+}
+
+fn may_have_disk(host_state: &HostState, planned: &PlannedStart, host: &HostName) -> bool {
+    all_resources_of(&planned.disks).into_iter().any(|name| {
+        let configured = host_state.drbd.configured_resource(name);
+        configured.is_none_or(|configured| configured.may_have_host(host))
+    })
+}
+
+/// Whether the host may have a disk of the domU, or the domU's table entry names it.
+fn may_know_domu(host_state: &HostState, planned: &PlannedStart, host: &HostName) -> bool {
+    let entry = host_state.table.entry(&planned.domu);
+    may_have_disk(host_state, planned, host) || entry.is_some_and(|it| has_host(&it.hosts, host))
 }
 
 fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {

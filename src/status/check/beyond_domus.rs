@@ -94,7 +94,7 @@ fn power_switches(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
 fn cluster(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
     let mut fleet = Cow::Borrowed(fleet);
     if let Some(mut report) = fleet.here.cluster.clone() {
-        report.readiness = Some(readiness::read(system, &fleet.here.host, &report.members));
+        report.readiness = readiness::read(system, &fleet.here.host, &report.members);
         fleet.to_mut().here.cluster = Some(report);
     }
     Finding::of_cluster(&fleet)

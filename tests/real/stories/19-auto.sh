@@ -65,7 +65,7 @@ options_shut
 idle=$(other "$runs")
 on "$idle" 'xen-drbd-auto reload; xen-drbd-auto status'
 gives 0 "running on peer"
-on "$idle" 'xen-drbd-auto force-start web --reason "a word too much"'
+on "$idle" 'xen-migrate failover web --reason "a word too much"'
 gives 3
 on "$runs" 'xen-drbd-auto status'
 gives 0 running "daemon: finished"

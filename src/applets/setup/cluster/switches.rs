@@ -34,12 +34,7 @@ pub(super) fn ask_everywhere(
 ) -> CommandResult<Vec<Readiness>> {
     let context = setup.context;
     let mut reports = Vec::new();
-    for (position, (host, facts)) in facts.0.iter().enumerate() {
-        if facts.is_of_older_release() {
-            let why = msg!("its xen-drbd is too old to check its switches; upgrade it");
-            context.warn(msg!("Warning: {}: {}", host, why));
-            continue;
-        }
+    for (position, (host, _)) in facts.0.iter().enumerate() {
         let report = setup.on_host(position, || SetupStep::AskSwitches(config.names()));
         let Some(readiness) = report.readiness else {
             let text = msg!("This needs all hosts. No changes made.");

@@ -4,6 +4,7 @@ use crate::core::cluster::config::{ClusterConfig, WATCHDOG_WAIT};
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WATCHDOG_SECONDS, XEN_DRIVER,
 };
+use crate::core::config::plain_text::FileText;
 use crate::core::words::message::Message;
 use crate::host::act::services::{delete, exists, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
@@ -41,9 +42,9 @@ pub(super) fn write_settings(
     start_delay: u32,
 ) -> Result<(), Message> {
     let before = read(system, SBD_SETTINGS)?.unwrap_or_default();
-    let settings = SbdSettings(String::from_utf8_lossy(&before).into_owned());
+    let settings = SbdSettings(FileText::of_bytes(&before).0);
     let text = settings.with_our_values(watchdog_seconds, start_delay);
-    write(system, SBD_SETTINGS, text.as_bytes())
+    write(system, SBD_SETTINGS, &FileText(text).to_bytes())
 }
 
 /// If the watchdog gets slower, the stopped Pacemaker must start with the longer wait. The set-up

@@ -14,7 +14,7 @@ use crate::core::start::Decision;
 use crate::core::words::advice::Note;
 use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::words::message::Message;
-use crate::core::words::stored_note::{as_lines, from_text};
+use crate::core::words::stored_note::as_lines;
 use crate::core::words::table_cell::TableCell;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -26,13 +26,11 @@ pub enum StartOutcome {
     /// Nothing was done.
     Decided(Decision),
     /// The domU was started. The text is the evidence from before the start.
-    #[serde(deserialize_with = "from_text")]
     Started(Message),
     /// The start was rolled back for this reason, and is tried again later.
     #[serde(rename = "steppedback", with = "as_lines")]
     RolledBack(Note),
     /// `xen-migrate failover` has started the domU, for this reason.
-    #[serde(deserialize_with = "from_text")]
     Forced(Message),
 }
 

@@ -210,7 +210,9 @@ impl<'a> Domu<'a> {
     fn start_refusal_on(&self, host: &HostName) -> Option<Note> {
         let if_unlisted = || Some(self.start_needs_on(host)?.start_refusal.as_ref()?.to_note());
         let own = self.on(host)?.start_refusal().or_else(if_unlisted);
-        let mut refusal = own.or_else(|| self.objection_by_notes_of_others(host))?;
+        let mut refusal = own
+            .or_else(|| self.objection_by_unsupported_host())
+            .or_else(|| self.objection_by_notes_of_others(host))?;
         // The host that refuses does not know whether the one that it advises is in maintenance.
         for there in self.hosts.iter().filter(|it| it.is_in_maintenance) {
             let start = Advice::start_if_wanted(&self.name).on(there.host);
@@ -219,6 +221,12 @@ impl<'a> Domu<'a> {
             }
         }
         Some(refusal)
+    }
+
+    fn objection_by_unsupported_host(&self) -> Option<Note> {
+        let mut unanswered = self.relevant_unanswered_hosts().into_iter();
+        let (host, why) = unanswered.find(|(_, why)| why.is_unsupported_version())?;
+        Some(why.describe_with_host(host).into())
     }
 
     /// What the gate of a host will object once it has asked the others.

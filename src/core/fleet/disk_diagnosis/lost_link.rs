@@ -9,7 +9,6 @@ use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
-use crate::core::host_facts::contact::Ability;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::Note;
 use crate::core::words::names::HostName;
@@ -69,8 +68,7 @@ impl<'a> Domu<'a> {
                 })
         };
         let fit = self.hosts.iter().filter(|on| {
-            on.release.supports(Ability::OutdatesByGeneration)
-                && on.can_start()
+            on.can_start()
                 && on.start_refusal().is_none()
                 && on.disks.iter().all(|disk| is_fit(on, disk))
         });
@@ -240,10 +238,9 @@ fn gives_way(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>)
     let Some(theirs) = other.disk(disk.name()) else {
         return false;
     };
-    let can_be_outdated = other.release.supports(Ability::OutdatesByGeneration)
-        && theirs
-            .configured
-            .is_some_and(|it| can_show_age(theirs.replica, it, on.host));
+    let can_be_outdated = theirs
+        .configured
+        .is_some_and(|it| can_show_age(theirs.replica, it, on.host));
     is_trying_to_reach(other, on, disk) && (can_be_outdated || theirs.has_failed())
 }
 

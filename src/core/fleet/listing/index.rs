@@ -1,7 +1,6 @@
 //! Makes the inventory of one host searchable by name, and takes from it what that host has of one
 //! domU.
 
-use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
@@ -32,11 +31,8 @@ pub(super) struct InventoryIndex<'a> {
     /// The resources on which some domU has a volume or an image.
     pub shared: HashSet<&'a ResourceName>,
     pub replicas: HashMap<&'a ResourceName, &'a Replica>,
-    /// drbd.conf. Older releases do not send it.
+    /// drbd.conf.
     resource_configs: HashMap<&'a ResourceName, &'a ResourceConfig>,
-    /// The hosts that drbd.conf has for a resource, and that the kernel does not name. They stand
-    /// in for a missing `resource_configs`. `None`: a host has no name, or an invalid one.
-    unnamed_peer_hosts: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
 }
 
 impl<'a> InventoryIndex<'a> {
@@ -51,11 +47,6 @@ impl<'a> InventoryIndex<'a> {
                     .or_default()
                     .push(DomuDomain { name_kind, domain });
             }
-        }
-        let mut unnamed_peer_hosts: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
-        for (resource, host) in &inventory.peers_not_shown_by_kernel {
-            let host = host.as_ref().and_then(|host| host.parse().ok());
-            unnamed_peer_hosts.entry(resource).or_default().push(host);
         }
         let mut activities = HashMap::new();
         activities.extend(
@@ -131,7 +122,6 @@ impl<'a> InventoryIndex<'a> {
                 .iter()
                 .map(|configured| (&configured.resource, configured))
                 .collect(),
-            unnamed_peer_hosts,
         }
     }
 
@@ -180,7 +170,6 @@ impl<'a> InventoryIndex<'a> {
             stop_mark_error,
             takeover: inventory.taken_over.get(domu),
             is_in_maintenance: inventory.maintenance.is_some(),
-            release: inventory.release(),
             bridges: Some(&inventory.bridges),
             read_errors: &inventory.read_errors,
             listed_homes,
@@ -239,29 +228,7 @@ impl<'a> InventoryIndex<'a> {
 
     /// The resource on this host, with its links. `None`: the host does not have it.
     fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {
-        let mut disk = DiskOnHost::new(
-            self.replicas.get(name)?,
-            self.resource_configs.get(name).copied(),
-        );
-        if disk.configured.is_some() {
-            return Some(disk);
-        }
-        // An older release does not send drbd.conf, only the hosts that the kernel does not name.
-        // Each of them is taken for the peer of the next link that has no host. If there is no such
-        // link, the host gets one that is not connected.
-        for host in self.unnamed_peer_hosts.get(name).into_iter().flatten() {
-            let hosts = host.iter().cloned().collect();
-            match disk.links.iter_mut().find(|link| link.hosts.is_empty()) {
-                Some(unnamed) => unnamed.hosts = hosts,
-                None => disk.links.push(DrbdLink {
-                    hosts,
-                    peer: None,
-                    has_connection: false,
-                    is_diskless: false,
-                    has_fencing: false,
-                }),
-            }
-        }
-        Some(disk)
+        let configured = self.resource_configs.get(name).copied();
+        Some(DiskOnHost::new(self.replicas.get(name)?, configured))
     }
 }

@@ -23,7 +23,6 @@ pub(crate) use migration::is_useless_migration_domain;
 pub(super) use migration::{has_never_run, is_migrated_away_domain};
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::host_facts::contact::Release;
 use crate::core::host_facts::network::Bridges;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
@@ -38,7 +37,6 @@ pub struct DomuOnHost<'a> {
     // The host.
     pub host: &'a HostName,
     pub toolstack: Toolstack,
-    pub release: Release,
     pub is_in_maintenance: bool,
     pub bridges: Option<&'a Bridges>,
     /// What could not be read for the host's inventory. The errors of `snapshot` are not repeated
@@ -125,7 +123,6 @@ impl<'a> DomuOnHost<'a> {
         let mut on_host = DomuOnHost {
             host: &snapshot.host,
             toolstack: snapshot.toolstack,
-            release: snapshot.capabilities().release,
             is_in_maintenance: snapshot.maintenance.is_some(),
             bridges: snapshot.bridges(),
             read_errors: &[],

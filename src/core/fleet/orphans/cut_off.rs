@@ -4,7 +4,6 @@
 use crate::core::drbd::Replica;
 use crate::core::drbd::outdating::{Age, can_show_age};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
-use crate::core::host_facts::contact::Ability;
 use crate::core::replication::absent_host::{
     AbsentHost, DrbdContact, HostVerdict, SshAnswer, age_of,
 };
@@ -128,9 +127,7 @@ impl<'a> Domu<'a> {
             replica: inventory.replica(disk.name())?,
             configured: inventory.resource_config(disk.name())?,
         };
-        let may_outdate = disk.is_exclusive()
-            && disk.replica.may_be_newest()
-            && there.release.supports(Ability::OutdatesByGeneration);
+        let may_outdate = disk.is_exclusive() && disk.replica.may_be_newest();
         let ours = self.inventory_for_failover(us)?.replica(disk.name())?;
         let own = ours.data_generation.as_ref();
         let is_unread = own.is_none() || theirs.replica.data_generation.is_none();

@@ -6,10 +6,9 @@
 
 use super::Orphans;
 use super::room::{FreeMemory, RoomPlan, RoomRequest};
-use super::start_host::{OldData, oldest_state};
+use super::start_host::oldest_state;
 
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
@@ -245,12 +244,8 @@ impl<'a> Domu<'a> {
         let mut hosts = Vec::new();
         for seen in self.as_each_host_sees_it() {
             let host = seen.here().host;
-            let takes_outdated = seen.here().release.supports(Ability::FailoverByHostName);
             for orphan in Orphans::of([&seen], dead).to_start {
-                let age = OldData::of(orphan.maybe_old_disk_state.as_ref());
-                let is_accepted = accepts_old_data
-                    && orphan.may_be_old_on(host)
-                    && (takes_outdated || age != OldData::Outdated);
+                let is_accepted = accepts_old_data && orphan.may_be_old_on(host);
                 if orphan.is_ready_on(host) || is_accepted {
                     hosts.push(host.clone());
                 }

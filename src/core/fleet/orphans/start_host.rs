@@ -3,7 +3,6 @@
 use crate::core::drbd::{Disk, Peer};
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::host_facts::contact::Ability;
 use crate::core::inventory::describe_split_disks;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -98,8 +97,7 @@ impl Domu<'_> {
         }
     }
 
-    /// Whether a verify has doubted the disks of the home more than those of this host. Older
-    /// releases leave the start to the home all the same.
+    /// Whether a verify has doubted the disks of the home more than those of this host.
     pub(crate) fn is_sounder_than_home(&self, on_host: &DomuOnHost<'_>) -> bool {
         // The marks for any other host may be those of a crash.
         let kib_from_last_primary = |disk: &DiskOnHost<'_>| {
@@ -109,7 +107,7 @@ impl Domu<'_> {
         let homes = self.hosts.iter().filter(|it| it.is_home());
         let disks = homes.flat_map(|home| &home.disks);
         let at_home: u64 = disks.filter_map(kib_from_last_primary).sum();
-        on_host.release.supports(Ability::FailoverByHostName) && at_home > on_host.doubted_kib()
+        at_home > on_host.doubted_kib()
     }
 
     fn has_replaced_disk(&self, on_host: &DomuOnHost<'_>) -> bool {

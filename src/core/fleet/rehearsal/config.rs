@@ -96,16 +96,11 @@ impl RehearsedGuest<'_, '_> {
     /// The obstacle if the config on that host may give the domU another kind of PCI device than it
     /// has now. The same address may be the standby's own disk controller.
     fn pci_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
-        let present = self.start_needs(self.dead)?.pci_models.as_ref()?;
-        let (first_address, _) = present.first_key_value()?;
-        let Some(on_standby) = &self.start_needs(host)?.pci_models else {
-            let why = msg!(
-                "an older xen-migrate does not look for PCI device {}",
-                first_address
-            );
-            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
-        };
-        let mut devices = on_standby.iter();
+        let present = &self.start_needs(self.dead)?.pci_models;
+        if present.is_empty() {
+            return None;
+        }
+        let mut devices = self.start_needs(host)?.pci_models.iter();
         let (address, _) = devices.find(|(_, model)| !present.values().any(|own| own == *model))?;
         let why = msg!("PCI device {} is of another kind", address);
         Some(FailoverObstacle::CannotBoot(host.clone(), why))

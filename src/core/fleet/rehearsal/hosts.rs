@@ -91,8 +91,7 @@ impl<'a> RehearsedHosts<'a> {
             .find(|inventory| inventory.host == *host)
     }
 
-    /// What a host has for starting domUs. `None`: it has not answered, or has a release before
-    /// 0.4.0.
+    /// What a host has for starting domUs. `None`: it has not answered.
     pub(super) fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
         self.inventory(host)?.capacity.as_ref()
     }

@@ -13,7 +13,7 @@ use crate::msg;
 /// no fault.
 pub(super) fn check_connection_terms(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let here = facts.here.health.as_deref();
-    let Some(own) = here.and_then(|health| health.connection_terms.as_deref()) else {
+    let Some(own) = here.map(|health| &health.connection_terms) else {
         return;
     };
     // The first host that has answered is this one.
@@ -33,10 +33,7 @@ fn compare_with(
     peer: &DrbdOnHost<'_>,
     findings: &mut Vec<Finding>,
 ) {
-    let Some(on_peer) = &peer.health.connection_terms else {
-        let what = msg!("drbd.conf is not compared, because of an older xen-migrate");
-        return findings.push(Finding::ok(peer.host, "drbd-conf", what));
-    };
+    let on_peer = &peer.health.connection_terms;
     for here in own.iter().filter(|terms| terms.may_lead_to(peer.host)) {
         let is_other_end =
             |it: &&ConnectionTerms| it.resource == here.resource && it.may_lead_to(us);

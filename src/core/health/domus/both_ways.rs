@@ -66,7 +66,7 @@ fn word_for(check: Check) -> &'static str {
         Check::Domu => "domu",
         // An earlier migration is still in flight.
         Check::Interrupted => "flight",
-        Check::Host | Check::Protocol | Check::Toolstack | Check::Versions => "versions",
+        Check::Host | Check::Toolstack | Check::Versions => "versions",
         Check::Busy => "busy",
         Check::Name => "name",
         Check::Drbd => "drbd",

@@ -49,7 +49,6 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
     check_clock(facts, inventory, findings);
     if let Some(health_here) = facts.here.health.as_deref() {
         check_same_software(facts.here, health_here, inventory, health, findings);
-        check_bridges_of_older_release(facts, health_here, inventory, health, findings);
     }
     setup::check(facts, inventory, health, findings);
 
@@ -205,32 +204,5 @@ fn drbd_version(health: &Health) -> &str {
         (None, Some(DrbdVersion::V84)) => "8.4",
         (None, Some(DrbdVersion::V9)) => "9",
         (None, None) => "none",
-    }
-}
-
-/// Warns of a bridge that a domU uses here, and that has an uplink here but none on the peer.
-///
-/// This is for releases before 0.4.0, which tell nothing else about their bridges. A later one
-/// sends `Inventory::bridges`, and those are checked for each domU instead.
-fn check_bridges_of_older_release(
-    facts: &HostFacts<'_>,
-    health_here: &Health,
-    inventory: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    if !inventory.bridges.is_empty() {
-        return;
-    }
-    let host = &inventory.host;
-    for bridge in &health.bridges_without_uplink {
-        let mut snapshots = health_here.snapshots.iter();
-        let is_used_here =
-            snapshots.any(|snapshot| snapshot.bridges_used.iter().any(|used| used == bridge));
-        if is_used_here && !health_here.bridges_without_uplink.contains(bridge) {
-            let what = msg!("bridge {} is down or has no network card", bridge);
-            let show = facts.see_on(host, format!("ip link show master {bridge}"));
-            findings.push(Finding::warning(host, "bridges", Note::new(what, [show])));
-        }
     }
 }

@@ -18,7 +18,6 @@
 pub(crate) mod replica_move;
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
-use crate::core::host_facts::contact::Ability;
 use crate::core::placement::{DesiredState, needed_takeover};
 use crate::core::stored::notes::{self, StopMark, Takeover};
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
@@ -160,7 +159,7 @@ fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
     // The other hosts of the visit are sent the mark once more. Each then sees that the domU runs
     // nowhere, and removes its own entry (see `writes_for_received_mark`).
     for on_host in domu.on_other_answering_hosts() {
-        if on_host.state_entry.is_some() && on_host.release.supports(Ability::Lifecycle) {
+        if on_host.state_entry.is_some() {
             writes.push(optional_write(
                 domu,
                 on_host,
@@ -373,13 +372,8 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
     let mut writes = vec![required_write(domu, domu.here(), write.clone())];
     for on_host in domu.on_other_answering_hosts() {
-        let knows_marks = on_host.release.supports(Ability::Lifecycle);
         let is_concerned = on_host.has_more_than_table_entry() || on_host.stop_mark.is_some();
-        if knows_marks
-            && is_concerned
-            && !domu.has_namesake_on(on_host.host)
-            && mark.replaces(on_host.stop_mark)
-        {
+        if is_concerned && !domu.has_namesake_on(on_host.host) && mark.replaces(on_host.stop_mark) {
             writes.push(optional_write(domu, on_host, write.clone()));
         }
     }

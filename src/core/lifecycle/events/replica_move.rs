@@ -32,7 +32,7 @@ pub(crate) struct DomuRecords {
     /// The name that gives its place in the order of the boot.
     pub config_file_name: String,
     pub is_in_own_list: bool,
-    /// What its list would say now. Releases before 0.8.0 do not tell.
+    /// What its list would say now.
     pub listed: Option<ListedDomu>,
     /// By the sender. Records that are marked as removed are here too.
     pub in_lists: BTreeMap<HostName, ListedDomu>,

@@ -5,7 +5,7 @@
 //! an [`Objection`], which prevents the migration. [`cautions`] only warns.
 //!
 //! Most checks compare `here.needs`, what the domU requires of a host, with `there.offers`, what
-//! the target has. An older version sends no offers, and those checks then find nothing.
+//! the target has.
 
 use crate::core::host_facts::cpu::{CpuMismatch, Cpuid, abridged_list};
 use crate::core::migration::precheck::{Checks, Objection};
@@ -59,14 +59,7 @@ impl Checks<'_> {
         if here.running_domain().is_none() {
             return;
         }
-        // A source with an older version does not report such disks. The config on the target shows
-        // them then.
-        let from_target_config = || {
-            let requirements = self.there?.config_requirements()?;
-            requirements.needs.cached_disks.as_ref()
-        };
-        let cached = here.needs.cached_disks.as_ref().or_else(from_target_config);
-        for path in cached.into_iter().flatten() {
+        for path in here.needs.cached_disks.iter().flatten() {
             let what = msg!(
                 "qemu caches {}, so a live migration of a PV or PVH domU can corrupt it",
                 path

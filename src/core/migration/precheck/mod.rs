@@ -67,7 +67,7 @@ pub(crate) fn all_objections(
             }
             // Without `there`, this host is the source and has no migration key. In a `reverse` the
             // source is the peer, and its snapshot says whether it has one.
-            let source_has_no_key = there.is_none() || here.capabilities().is_keyless();
+            let source_has_no_key = there.is_none() || here.has_no_key;
             if source_has_no_key {
                 checks.check_disks_without_key();
             }

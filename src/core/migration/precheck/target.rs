@@ -12,7 +12,7 @@ use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
 use crate::core::placement::HostRecords;
-use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot, PROTOCOL};
+use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot};
 use crate::core::storage::Promoter;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::advice::Advice;
@@ -86,17 +86,6 @@ impl Checks<'_> {
     /// Checks the target itself: it is the right host, fits this one, and accepts domUs.
     fn check_target_host(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
-        if there.protocol != PROTOCOL {
-            let (on_target, on_source) = (&there.version, &here.version);
-            let what = msg!(
-                "xen-migrate is {} on {} and {} here",
-                on_target,
-                to,
-                on_source
-            );
-            let install = msg!("Install the same version on both hosts.");
-            self.add_objection(Check::Protocol, what, Advice::Do(install));
-        }
         // The name in the table may lead to another machine than is meant, or to this one. An
         // address cannot be compared with the target's names.
         let is_other_machine =

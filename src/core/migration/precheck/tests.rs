@@ -26,7 +26,7 @@ fn a_healthy_pair_passes_all_checks() {
 #[test]
 fn each_problem_fails_its_check() {
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
-    let cases: [(&str, Check, Spoil); 30] = [
+    let cases: [(&str, Check, Spoil); 29] = [
         ("vNUMA", Check::Devices, |h, _| h.needs.vnuma = true),
         ("which DRBD", Check::DualPrimary, |h, _| {
             h.drbd_version = None
@@ -87,7 +87,6 @@ fn each_problem_fails_its_check() {
         ("xm there", Check::Toolstack, |_, t| {
             t.toolstack = crate::core::words::xen::Toolstack::Xm
         }),
-        ("protocol", Check::Protocol, |_, t| t.protocol = 2),
         ("a local disk", Check::Disks, |h, _| {
             h.disks.to_mut().push(disk(None))
         }),
@@ -190,15 +189,6 @@ fn drbd_must_be_healthy_on_both_hosts() {
 }
 
 #[test]
-fn the_target_shows_the_shared_resources_of_an_older_source() {
-    let (mut here, mut there) = pair();
-    there.disks.to_mut().push(shared_disk("r0"));
-    there.shared_replicas = vec![replica(Role::Secondary, Role::Primary)];
-    here.version = "0.2.0".into();
-    assert!(checks(&here, Some(&there)).contains(&Check::Drbd));
-}
-
-#[test]
 fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
     let (mut here, mut there) = pair();
     here.drbd_version = Some(DrbdVersion::V83);
@@ -260,7 +250,7 @@ fn ignored_and_passed_checks_are_listed() {
     ignored.retain(|objection| objection.is_ignored(&without));
     assert_eq!(list(&ignored), [Check::Memory]);
     let well = passed_checks(true, &[Check::Memory]);
-    assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 16);
+    assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 15);
     assert!(
         !passed_checks(false, &[]).contains(&Check::Bridges),
         "it needs a look at the target"

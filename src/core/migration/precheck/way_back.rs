@@ -43,5 +43,5 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
     let has_no_root_ssh = there
         .details()
         .is_some_and(|details| details.root_ssh == Some(false));
-    there.capabilities().is_keyless() && (needs_migrate2 || has_no_root_ssh)
+    there.has_no_key && (needs_migrate2 || has_no_root_ssh)
 }

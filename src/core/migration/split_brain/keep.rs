@@ -497,7 +497,7 @@ fn check_replicas<'a>(
         let newer = Advice::keep_data_of(&loser.host, keeper.domu.as_str());
         return Err(Note::new(what, [newer]));
     }
-    // The marks of a crash look like changes, and releases before 0.8.0 send no generation. DRBD
+    // The marks of a crash look like changes, and a generation may be unreadable. DRBD
     // overwrites no Primary.
     if (kept.replica.data_generation.is_none() || lost.replica.data_generation.is_none())
         && keeper.drbd_version != Some(DrbdVersion::V9)
@@ -509,7 +509,7 @@ fn check_replicas<'a>(
             keeper.host,
             name
         );
-        let advice = msg!("Both hosts need xen-drbd 0.8.0, and the role Secondary.");
+        let advice = msg!("Both hosts need the role Secondary.");
         return Err(Note::new(what, [Advice::Do(advice)]));
     }
     Ok((lost, towards_keeper, towards_loser))

@@ -113,7 +113,7 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
     let (mut here, _) = two();
     here.replicas[0].configured.peers = vec![ConfiguredPeer {
         name: Some("dom0-b".into()),
-        hosts: vec![],
+        hosts: vec!["dom0-b".into()],
         has_connection: true,
         ..ConfiguredPeer::default()
     }];

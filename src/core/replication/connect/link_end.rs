@@ -136,8 +136,7 @@ impl LinkEnd {
         }
     }
 
-    /// Adds the policies that a replica has in drbd.conf or in force. Hosts with a release before
-    /// 0.4.0 do not tell theirs. It does no harm if the end has some of them already.
+    /// Adds the policies that a replica has in drbd.conf or in force. It does no harm if the end has some of them already.
     pub(crate) fn with_policies_of(mut self, resource: &ResourceSnapshot) -> LinkEnd {
         let all = resource.configured.policies().chain(&resource.policies);
         self.policies.extend(all.cloned());

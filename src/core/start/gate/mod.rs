@@ -137,6 +137,12 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
     if may_report_stop && let Some(stopped) = elsewhere::stopped_on_purpose(facts) {
         return Err(stopped);
     }
+    // Whatever else the start would wait for, such as DRBD's link to that host, its answer is needed.
+    if matches!(local_result, Ok(_) | Err(Decision::Wait(_)))
+        && let Some(decision) = elsewhere::unknown_records(facts)
+    {
+        return Err(decision);
+    }
     let permit = local_result?;
     // DRBD allows the start. Another host's answer may still forbid it, and a visitor may need its
     // home to confirm the visit.

@@ -676,22 +676,6 @@ fn a_host_in_maintenance_starts_only_what_was_running_a_moment_ago() {
 }
 
 #[test]
-fn an_older_release_cannot_vouch_for_a_shared_resource() {
-    let mut situation = healthy_domu();
-    situation.disks = vec![disk(None)];
-    let stack = r#"{"resources": ["r0"], "identity": "web"}"#;
-    situation.disks[0].stack = Some(serde_json::from_str(stack).unwrap());
-    situation.replicas[0].peers[0].role = Role::Primary;
-    for (version, is_enough) in [("0.2.0", false), ("0.3.0", true)] {
-        let mut there = migration::testing::end("beta");
-        there.version = version.into();
-        situation.answers.snapshots = vec![there.clone()];
-        situation.answers.first_snapshots = vec![there];
-        assert_eq!(ask(&situation, shared::check_answers).is_ok(), is_enough);
-    }
-}
-
-#[test]
 fn the_source_of_a_cold_move_outwaits_its_target() {
     let here = migration::testing::end("gamma");
     for rival in ["alpha", "omega"] {

@@ -11,10 +11,9 @@
 use super::rivals::may_be_starting_domu;
 use super::{current_data, disk_users, disks, is_rollback_from, links_of_shared_resources};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::host_facts::contact::Ability;
 use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::{StartCause, StartFacts, absent, idle_peer};
+use crate::core::start::{StartCause, StartFacts, idle_peer};
 use crate::core::storage::shared_resources_of;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -57,7 +56,7 @@ fn check_does_not_have_domu(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Res
     Ok(())
 }
 
-/// Refuses unless each host that has to answer has done so twice, and knows of shared disks.
+/// Refuses unless each host that has to answer has done so twice.
 fn check_all_have_answered(facts: &StartFacts<'_>) -> Result<(), Note> {
     let answers = facts.answers;
     for link in links_of_shared_resources(facts) {
@@ -70,14 +69,6 @@ fn check_all_have_answered(facts: &StartFacts<'_>) -> Result<(), Note> {
         };
         if !has_answered(&answers.snapshots) || !has_answered(&answers.first_snapshots) {
             return Err(no_answer_note(facts, &link));
-        }
-        // The answer of an older version is not enough. It does not tell of a guest that is between
-        // two domains of a reboot.
-        let there = absent::answer_of(facts, &link);
-        if there.is_some_and(|there| !there.capabilities().supports(Ability::SharedDisks)) {
-            let what = msg!("{} has an older xen-drbd", link.display_name());
-            let install = Advice::Do(msg!("Install the same version on both hosts."));
-            return Err(Note::new(what, [install]));
         }
     }
     Ok(())

@@ -96,7 +96,7 @@ pub(super) fn record_arrival(
             (MigrationState::Returning | MigrationState::Here, _) => true,
             // The source has said where the home is.
             (_, Some(home)) => home.same_host(this_host),
-            // An older release does not say that, so the table here decides.
+            // An entry may lack that, and then the table here decides.
             (_, None) => is_in_table,
         };
         entry.state = if is_home {

@@ -19,7 +19,7 @@ use crate::msg;
 use crate::system::System;
 
 /// Decides whether the connect may be made. That is checked here, at the last moment, even if a
-/// peer has asked for the connect, because a peer with an older release checks nothing.
+/// peer has asked for the connect, because only this host can vouch for its own disk.
 pub(super) fn connect_permit(
     system: &dyn System,
     context: &ActionContext,

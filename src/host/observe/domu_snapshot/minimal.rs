@@ -88,14 +88,14 @@ impl HostState {
 
             // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
-            notes: Some(domu_notes::known(system, domu)),
+            notes: domu_notes::known(system, domu),
             has_no_key,
             has_narrow_keys: has_no_key && ssh::has_narrow_keys(system),
-            wire_abilities: Some(WireAbilities {
+            wire_abilities: WireAbilities {
                 frames: true,
                 aes: system.has_aes(),
                 zstd: true,
-            }),
+            },
 
             // Not read for a minimal snapshot.
             xen_version: String::new(),

@@ -120,7 +120,7 @@ pub(crate) fn take_inventory(
         }
     }
 
-    let listed_domus = Some(host_state.own_list(system).domus.keys().cloned().collect());
+    let listed_domus = host_state.own_list(system).domus.keys().cloned().collect();
     let lost_replicas = host_state.drbd.lost_replicas(system);
 
     // Take `host_state` apart, and keep of each part what is in the scope.

@@ -51,9 +51,7 @@ pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
         Err(why) if why.kind() == ErrorKind::NotFound => return Ok(BootState::default()),
         Err(why) => return Err(format!("{BOOT_STATE_FILE}: {why}")),
     };
-    // The audit parses this file with `from_str` too. `from_slice` would add a second copy of the
-    // parser to the executable.
-    serde_json::from_str(&String::from_utf8_lossy(&bytes))
+    serde_json::from_slice(&bytes)
         .map_err(|why| format!("{BOOT_STATE_FILE} is damaged ({why}); earlier decisions are lost"))
 }
 

@@ -108,8 +108,7 @@ pub(crate) fn mark_shutting_down(system: &dyn System, console: &dyn Console) {
 /// Clears the shutdown mark, because this host stays up. It does nothing while another process
 /// migrates several domUs, since that can be the shutdown itself.
 pub(crate) fn clear_shutdown_mark(system: &dyn System, console: &dyn Console) {
-    // `--return` is another name of `--evacuated`.
-    let Ok(_held) = system.lock(BATCH_LOCK, "xen-migrate reverse --return") else {
+    let Ok(_held) = system.lock(BATCH_LOCK, "xen-migrate reverse --evacuated") else {
         return;
     };
     let path = Path::new(GOING_DOWN);

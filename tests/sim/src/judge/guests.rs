@@ -105,7 +105,7 @@ impl Fleet {
     /// Before a command. Only a failover needs the result.
     pub(crate) fn seemingly_newest(&self, command: &str) -> SeeminglyNewest {
         let mut places = Vec::new();
-        if !command.split(' ').any(is_failover) {
+        if !command.split(' ').any(|word| word == "failover") {
             return places;
         }
         for guest in self.guests.keys() {
@@ -184,7 +184,7 @@ impl Fleet {
         }
         let said = format!("{} {}", ran.err, ran.out);
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
-        let is_failover = is_failover(verb);
+        let is_failover = verb == "failover";
         let has_warned = WARNINGS_OF_OLD_DATA.iter().any(|it| said.contains(it));
         let called_old = guests_called_old(&said);
 
@@ -253,8 +253,4 @@ fn guests_called_old(said: &str) -> Vec<&str> {
         }
     }
     guests
-}
-
-fn is_failover(verb: &str) -> bool {
-    matches!(verb, "failover" | "force-start")
 }

@@ -161,6 +161,8 @@ pub enum Quirk {
     StalledResync(String),
     /// DRBD's events on this host are lost (netlink's buffer overran).
     NoEvents(String),
+    /// The host, and the version of xen-drbd that its answers over ssh name.
+    Release(String, String),
     /// The cables of this host's bridges are pulled. DRBD and ssh have a network of their own.
     NoLink(String),
     /// The bridges of this host have no network card, as when that was renamed at a boot.

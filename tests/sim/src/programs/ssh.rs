@@ -3,7 +3,7 @@
 //! A key with a `command=` in the other host's `/root/.ssh/authorized_keys` runs that command.
 //! Root's ordinary key runs any command, on hosts where root may log in.
 
-use crate::model::{Fleet, Millis, SshOutcome, Stdin};
+use crate::model::{Fleet, Millis, Quirk, SshOutcome, Stdin};
 use crate::programs::{Ctx, Printed, sh_split};
 use crate::system::SimSystem;
 use xen_drbd::host::context::Environment;
@@ -55,11 +55,27 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         Ok(connection) => connection,
         Err(printed) => return printed,
     };
-    let printed = install_key(ctx, &connection).unwrap_or_else(|| {
-        let environment = Some(connection.environment.clone());
-        as_process(ctx, &connection.there, &connection.argv, environment)
-    });
+    let printed = install_key(ctx, &connection).unwrap_or_else(|| run_commands(ctx, &connection));
     finish_answer(ctx, &connection, printed)
+}
+
+/// Runs the command, or those that `&&` joins, up to the first that fails.
+fn run_commands(ctx: &Ctx<'_>, connection: &Connection) -> Printed {
+    let mut printed = Printed::default();
+    for argv in connection.argv.split(|word| word == "&&") {
+        let earlier_output = printed.out;
+        printed = as_process(
+            ctx,
+            &connection.there,
+            argv,
+            Some(connection.environment.clone()),
+        );
+        printed.out.insert_str(0, &earlier_output);
+        if printed.code != 0 {
+            break;
+        }
+    }
+    printed
 }
 
 /// A cut of DRBD's link drops all that is sent to its ports.
@@ -233,6 +249,17 @@ impl Connection {
     }
 }
 
+fn in_its_release(fleet: &Fleet, host: &str, answer: String) -> String {
+    for quirk in &fleet.quirks {
+        if let Quirk::Release(it, version) = quirk
+            && it == host
+        {
+            return answer.replace(env!("CARGO_PKG_VERSION"), version);
+        }
+    }
+    answer
+}
+
 /// The command has ended: returns what arrives of its output.
 pub(crate) fn finish_answer(
     ctx: &Ctx<'_>,
@@ -242,6 +269,9 @@ pub(crate) fn finish_answer(
     if connection.outcome == SshOutcome::OutputLost {
         return Printed::fail(255, "");
     }
+    printed.out = ctx
+        .lab
+        .with(|f| in_its_release(f, &connection.there, printed.out));
     let is_open = || ctx.lab.with(|f| connection.is_open(f, ctx.host));
     let mut own = String::new();
     if !is_open() {

@@ -35,6 +35,7 @@ pub(super) fn quirk(text: &str) -> Result<Quirk, String> {
         ["closed-port", host, port] => {
             Quirk::ClosedPort(s(host), port.parse().map_err(|_| "not a number")?)
         }
+        ["release", host, version] => Quirk::Release(s(host), s(version)),
         ["no-events", host] => Quirk::NoEvents(s(host)),
         ["no-locks", host] => Quirk::NoLocks(s(host)),
         ["no-link", host] => Quirk::NoLink(s(host)),

@@ -48,7 +48,7 @@ impl Checks<'_> {
             if config.read_error.is_some() {
                 continue;
             }
-            let missing = disks_missing_in_config(source, target, host);
+            let missing = disks_missing_in_config(source, host);
             let obstacle = host
                 .config_requirements()
                 .and_then(|boot| boot.obstacle.as_ref());
@@ -123,12 +123,8 @@ fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
 /// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or
 /// does not let it write to. `host` is the source or the target. Each disk is named as a message
 /// shows it: a shared one by its path, any other by its resource.
-fn disks_missing_in_config(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    host: &DomuSnapshot,
-) -> Vec<String> {
-    let disks = reported_config_disks(source, target, host);
+fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<String> {
+    let disks = config_disks(host);
     let mut missing = Vec::new();
     for used in &source.disks {
         match used.kind() {
@@ -156,22 +152,6 @@ fn disks_missing_in_config(
     missing
 }
 
-/// The disks of the config on `host`, which is the source or the target. An older release does not
-/// report them while it runs the domU, as the source does. Those of the target's config will do
-/// then, unless the two configs are known to differ.
-fn reported_config_disks<'a>(
-    source: &DomuSnapshot,
-    target: &'a DomuSnapshot,
-    host: &'a DomuSnapshot,
-) -> Option<&'a [DiskSnapshot]> {
-    let are_configs_equal =
-        target.config.found().is_some() && configs::difference(source, target).is_none();
-    match config_disks(host) {
-        None if are_configs_equal => config_disks(target),
-        reported => reported,
-    }
-}
-
 /// How a message names the `resource` of the disk `used`, if the config on `host` lacks it or has
 /// it only for reading. `disks` are those of that config, if they were reported.
 fn name_if_resource_is_missing(
@@ -181,7 +161,7 @@ fn name_if_resource_is_missing(
     host: &DomuSnapshot,
 ) -> Option<String> {
     let Some(disks) = disks else {
-        // An older release may report only the config's settings. They have the disk's path.
+        // The config's settings have the disk's path.
         let config = host.config.found();
         let settings = config.and_then(|config| config.settings.as_ref());
         let has_path = settings.is_some_and(|settings| settings.has_disk(&used.target));

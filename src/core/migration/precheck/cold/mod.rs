@@ -17,7 +17,6 @@ mod permission;
 mod starts;
 
 use crate::core::host_facts::asked::IfRequested;
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::precheck::{self, Checks, Objection};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::replication::lone_writes::{describe_risk, unseen_host_at_risk};
@@ -60,7 +59,6 @@ pub(super) fn objections(
     for objection in &mut checks.objections {
         objection.is_unignorable |= objection.check == Check::Config;
     }
-    checks.check_cold_move_support(source, target);
     checks.check_not_off(source, target);
     // The common checks have objected to a domU that does not run. The rest needs a guest.
     if source.running_domain().is_none() {
@@ -262,17 +260,6 @@ impl Checks<'_> {
         self.objections.iter().any(|found| found.check == check)
     }
 
-    /// Checks that both hosts have a version that knows cold moves.
-    fn check_cold_move_support(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        for host in [source, target] {
-            if !host.capabilities().supports(Ability::ColdMove) {
-                let what = msg!("xen-migrate on {} is too old for --cold", host.host);
-                let advice = Advice::Do(msg!("Install the same version on both hosts."));
-                self.add_objection(Check::Protocol, what, advice);
-            }
-        }
-    }
-
     /// Checks that neither host has the mark of a `stop`. The move includes a start, which a domU
     /// that is to stay off must not get.
     fn check_not_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
@@ -391,17 +378,8 @@ mod tests {
     }
 
     #[test]
-    fn an_older_target_would_not_start_a_visitor_that_its_table_sends_elsewhere() {
-        let mut both = hosts();
-        both.1.table_hosts = Some(vec!["dom0-c".parse().unwrap()]);
-        assert_eq!(failed_checks(&both), []);
-        both.1.version = "0.2.0".into();
-        assert!(failed_checks(&both).contains(&Check::Host));
-    }
-
-    #[test]
     fn both_hosts_must_be_able_to_start_it() {
-        let cases: [(Spoil, Check); 8] = [
+        let cases: [(Spoil, Check); 7] = [
             (
                 |here, there| {
                     there.replicas[0].replica.volumes[0].disk = Disk::Diskless;
@@ -417,7 +395,6 @@ mod tests {
                 |_, there| there.disks = IfRequested::Known(vec![disk(Some("r1"))]),
                 Check::Config,
             ),
-            (|_, there| there.version = "0.1.0".into(), Check::Protocol),
             (
                 |here, _| here.config = IfRequested::Known(None),
                 Check::Domu,

@@ -1,10 +1,7 @@
 //! Applies the rules of [`crate::core::lifecycle::permission`] on the host that will ask, so that a
 //! cold move is refused before the domU is shut down.
 
-use crate::core::host_facts::contact::Ability;
-use crate::core::lifecycle::permission::{
-    belongs_to, may_come_from, own_entry_excludes, peer_has_all_resources,
-};
+use crate::core::lifecycle::permission::{belongs_to, may_come_from, peer_has_all_resources};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::Objection;
 use crate::core::snapshot::DomuSnapshot;
@@ -22,11 +19,8 @@ pub(super) fn refusal_to_boot(
     migration: &Migration,
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
-    // An older release applies its table to a visitor too, unlike `may_come_from`.
-    let is_refused_by_older_release = !target.capabilities().supports(Ability::ColdVisitWithEntry)
-        && own_entry_excludes(target, from);
     let announced = target_after_announcement(source, target, migration);
-    if may_come_from(&announced, from) && !is_refused_by_older_release {
+    if may_come_from(&announced, from) {
         return None;
     }
     let what = msg!("{} would not start {} for {}", to, domu, from);

@@ -55,8 +55,7 @@ impl Checks<'_> {
         // In a `reverse`, the target runs these checks and has both snapshots, even if the source
         // has no migration key. But such a source sends a running domU without seeing the target's
         // connections. It cannot tell that both ends have lost a third host, so that host stays in.
-        let sends_without_key =
-            self.migration.transfer == Transfer::Live && self.here.capabilities().is_keyless();
+        let sends_without_key = self.migration.transfer == Transfer::Live && self.here.has_no_key;
         if !sends_without_key
             && let Some((on_source, on_target)) =
                 thirds::replicas_without_lost(resource, &self.here.host, there)

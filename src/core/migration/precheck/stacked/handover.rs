@@ -66,7 +66,7 @@ impl Checks<'_> {
 
 /// The problem and its fix, if `end` has no migration key with which to reach `other`.
 fn missing_key_problem(end: &DomuSnapshot, other: &DomuSnapshot) -> Option<(Message, Advice)> {
-    if !end.capabilities().is_keyless() {
+    if !end.has_no_key {
         return None;
     }
     let what = msg!("{} has no migration key", end.host);

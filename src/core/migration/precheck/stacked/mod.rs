@@ -15,7 +15,6 @@ mod handover;
 mod same_disk;
 mod shared_resources;
 
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{Checks, Objection};
 use crate::core::snapshot::DomuSnapshot;
@@ -94,7 +93,7 @@ impl<'a> Checks<'a> {
                 on_target.is_on_network || is_same_volume_without_drbd
             }
             // A target that is unable to describe its disks gets the benefit of the doubt.
-            None => !self.can_target_show_disks(),
+            None => self.there.is_none(),
         };
         self.objections.push(if may_be_exported {
             objection
@@ -133,12 +132,6 @@ impl<'a> Checks<'a> {
     /// What the target has reported about the path of the disk.
     fn disk_there(&self, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
         disk_at(self.there?, disk)
-    }
-
-    /// Whether the target was inspected, and has a version that reports what lies below a path.
-    fn can_target_show_disks(&self) -> bool {
-        self.there
-            .is_some_and(|there| there.capabilities().supports(Ability::SharedDisks))
     }
 }
 

@@ -94,17 +94,16 @@ impl Checks<'_> {
     }
 
     /// Objects to a shared disk that the target has not described. That can be ignored only if the
-    /// target is unable to: it has an older version, or there is no migration key.
+    /// target is unable to: there is no migration key.
     fn object_to_undescribed_disk(&mut self, disk: &DiskSnapshot) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
             None => self.here.key_advice(to),
-            Some(_) if self.can_target_show_disks() => try_later(),
-            Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
+            Some(_) => try_later(),
         };
         let objection = Objection::new(Check::Disks, what, advice);
-        self.objections.push(if self.can_target_show_disks() {
+        self.objections.push(if self.there.is_some() {
             objection.unignorable()
         } else {
             objection

@@ -2,7 +2,6 @@
 //! on both the source (`here`) and the target (`there`). None of these checks can be ignored.
 
 use crate::core::drbd::{Peer, Role};
-use crate::core::host_facts::contact::Ability;
 use crate::core::migration::precheck::Checks;
 use crate::core::migration::precheck::replicas::{
     self, DiskProblem, advice_to_restore_link, advice_to_use_hosts_with_disks,
@@ -11,7 +10,6 @@ use crate::core::replication::shared::{SharedSplitBrain, check_handover};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {
@@ -21,9 +19,6 @@ impl Checks<'_> {
         for resource in &here.shared_replicas {
             let problem = self.shared_resource_problem(resource);
             self.add_problem(Check::Drbd, problem);
-        }
-        if !here.capabilities().supports(Ability::SharedDisks) {
-            self.check_shared_resources_of_target();
         }
     }
 
@@ -100,23 +95,5 @@ impl Checks<'_> {
                 replicas::replica_problem(here, &two_hosts, required_role, Some(&if_disconnected))
             })
             .or_else(|| replicas::differing_blocks_problem(here, &two_hosts, to))
-    }
-
-    /// Checks the shared resources as the target shows them, below the disks of its config.
-    ///
-    /// This is for a source with an older version, which does not report what lies below its disks.
-    /// These checks get its snapshot when the command runs on the target, as `reverse ALL` does.
-    fn check_shared_resources_of_target(&mut self) {
-        let Some(there) = self.there else {
-            return;
-        };
-        for name in there.shared_resources() {
-            if let Some(resource) = there.shared_replica(name)
-                && let Err(what) = check_handover(resource, &self.here.host)
-            {
-                let see = OwnCommand::Status.as_see();
-                self.add_objection(Check::Drbd, what, see.on(&there.host));
-            }
-        }
     }
 }
