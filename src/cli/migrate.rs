@@ -165,7 +165,7 @@ pub struct MigrateFlags {
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long,  value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
+    #[arg(long, value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
     pub ignore: Vec<Check>,
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]

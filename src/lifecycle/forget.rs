@@ -165,6 +165,11 @@ fn check_no_witness_reaches_dead_hosts(
     fleet: &mut Fleet,
     args: &ForgetArgs,
 ) -> Result<(), Failure> {
+    for host in &args.dead {
+        fleet
+            .check_is_supported(host)
+            .map_err(|why| not_forgotten(&args.domu, Exit::Refused, why))?;
+    }
     let mut silent = args.dead.clone();
     silent.retain(|host| !fleet.has_answered(host));
     fleet::ask_witnesses(context.system, fleet, &silent);

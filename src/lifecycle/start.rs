@@ -100,16 +100,15 @@ fn remove_entries_of_ended_visit(context: Context<'_>, domu: &Domu<'_>) -> Comma
 /// Starts the domU on this host, if the gate permits it.
 fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
     let name = &domu.name;
-    // One of these hosts may not be connected in DRBD. If the start is refused for that, the
+    // A host that has answered may not be connected in DRBD. If the start is refused for that, the
     // operator must be told that the host is up, and not be advised to fail over.
-    let answered_hosts = &domu.other_living_hosts();
     let trust_quorum = false;
     single::start_with_answered_hosts(
         context,
         name,
         StartCause::Operator,
         trust_quorum,
-        answered_hosts,
+        Some(domu),
     )
     .map_err(|failure| with_next_step(context, name, failure))?;
     Ok(())

@@ -177,8 +177,7 @@ fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note>
     let host_state = host_state(system, context.toolstack).ok()?;
     let planned = autostart_files::plan_start_of_found(system, &host_state, config).ok()?;
     let wanted = WantedStart::new(&planned, StartCause::Operator);
-    let answered = &domu.other_living_hosts();
-    let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(answered);
+    let mut inquiry = StartInquiry::new(system, &host_state).with_answered_hosts(domu);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
         Decision::Wait(why) => Some(why),

@@ -49,10 +49,10 @@ pub(crate) fn start(
     cause: StartCause,
     trust_quorum: bool,
 ) -> CommandResult<i32> {
-    start_with_answered_hosts(context, domu, cause, trust_quorum, &[])
+    start_with_answered_hosts(context, domu, cause, trust_quorum, None)
 }
 
-/// Like `start`, for a caller to which these hosts have just answered. One of them may be up and
+/// Like `start`, for a caller to which the hosts have just answered. One of them may be up and
 /// yet not connected in DRBD. An operator's start then asks that host about the domU before it
 /// gives up, so that the operator is told that the host is up, and is not advised to fail over.
 pub(crate) fn start_with_answered_hosts(
@@ -60,7 +60,7 @@ pub(crate) fn start_with_answered_hosts(
     domu: &DomuName,
     cause: StartCause,
     trust_quorum: bool,
-    answered_hosts: &[&HostName],
+    in_fleet: Option<&Domu<'_>>,
 ) -> CommandResult<i32> {
     let system = context.system;
     // This waits for other starts on this host. Later ones are shown the text while they wait.
@@ -87,7 +87,11 @@ pub(crate) fn start_with_answered_hosts(
         starter = Starter::begin(context, purpose)?;
     }
 
-    let inquiry = &mut StartInquiry::new(system, &host_state).with_answered_hosts(answered_hosts);
+    let mut inquiry = StartInquiry::new(system, &host_state);
+    if let Some(in_fleet) = in_fleet {
+        inquiry = inquiry.with_answered_hosts(in_fleet);
+    }
+    let inquiry = &mut inquiry;
     let wanted = WantedStart {
         planned,
         cause,

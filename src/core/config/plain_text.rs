@@ -18,6 +18,14 @@ impl FileText {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         self.0.chars().map(|c| c as u8).collect()
     }
+
+    /// The file in a form to which lines in UTF-8 can be added. Only UTF-16 has to be converted.
+    pub(crate) fn for_editing(bytes: &[u8]) -> FileText {
+        if bytes.contains(&0) {
+            return FileText::of_bytes(normalized_text(bytes).as_bytes());
+        }
+        FileText::of_bytes(bytes)
+    }
 }
 
 /// Decodes UTF-8, or what a byte-order mark names, removes invisible characters, and makes all line

@@ -179,23 +179,31 @@ impl FileText {
         let mut new_line = entry.map(|entry| {
             let mut words = vec![domu.to_string(), join(&entry.hosts, ",")];
             words.extend(entry.options.clone());
-            words.join(" ") + "\n"
+            FileText::of_bytes(words.join(" ").as_bytes()).0
         });
-        let mut text = String::new();
-        for (number, line) in (1..).zip(table.text.lines()) {
+        let mut lines = Vec::new();
+        for (number, line) in (1..).zip(self.table_lines()) {
             if table.entry(domu).is_some_and(|it| it.line == number) {
-                text.extend(new_line.take());
+                lines.extend(new_line.take());
             } else {
-                text += line;
-                text.push('\n');
+                lines.push(line);
             }
         }
-        text.extend(new_line);
+        lines.extend(new_line);
         // An empty table is taken for an accident.
-        if text.trim().is_empty() {
-            text = format!("# {domu} has moved to another home.\n");
+        if lines.iter().all(|line| line.trim().is_empty()) {
+            lines = vec![format!("# {domu} has moved to another home.")];
         }
-        FileText::of_bytes(text.as_bytes())
+        FileText(lines.join("\n") + "\n")
+    }
+
+    /// The lines of the table with the bytes that they have, as its parser counts them.
+    fn table_lines(&self) -> Vec<String> {
+        let text = FileText::for_editing(&self.to_bytes())
+            .0
+            .replace("\r\n", "\n")
+            .replace('\r', "\n");
+        text.lines().map(String::from).collect()
     }
 
     /// The table with another host in the entry of a domU. `None` if that does not name `from`.
@@ -216,17 +224,17 @@ impl FileText {
         let start = *entry.host_columns.first()? as usize - 1;
         let end = *entry.host_columns.last()? as usize - 1 + entry.hosts.last()?.as_str().len();
 
-        let mut text = String::new();
-        for (number, line) in (1..).zip(table.text.split_inclusive('\n')) {
-            if number == entry.line {
-                text.extend(line.chars().take(start));
-                text += &join(&hosts, ",");
-                text.extend(line.chars().skip(end));
-            } else {
-                text += line;
-            }
-        }
-        Some(FileText::of_bytes(text.as_bytes()))
+        let index = entry.line as usize - 1;
+        let decoded = table.text.lines().nth(index)?.split('#').next()?;
+        let mut edited = String::from_iter(decoded.chars().take(start));
+        edited += &join(&hosts, ",");
+        edited.extend(decoded.chars().skip(end));
+
+        let mut lines = self.table_lines();
+        let line = lines.get_mut(index)?;
+        let comment_start = line.find('#').unwrap_or(line.len());
+        line.replace_range(..comment_start, &FileText::of_bytes(edited.as_bytes()).0);
+        Some(FileText(lines.join("\n") + "\n"))
     }
 }
 
@@ -354,6 +362,28 @@ impl FileChange {
 mod tests {
     use super::*;
     use crate::core::drbd::ConfiguredVolume;
+
+    #[test]
+    fn an_edit_of_the_table_keeps_the_bytes_of_its_comments() {
+        let (web, db) = ("web".parse().unwrap(), "db".parse().unwrap());
+        let (a, b) = ("a".parse().unwrap(), "b".parse().unwrap());
+        let table = FileText::of_bytes(b"# Z\xfcrich\r\nweb  a --live # caf\xe9\r\ndb a\r\n");
+        let moved = table
+            .with_standby(&web, &a, &b)
+            .unwrap()
+            .with_entry(&db, None);
+        assert_eq!(moved.to_bytes(), b"# Z\xfcrich\nweb  b --live # caf\xe9\n");
+
+        let utf16 = Vec::from_iter(
+            "\u{feff}web a # café\r\n"
+                .encode_utf16()
+                .flat_map(u16::to_le_bytes),
+        );
+        let moved = FileText::of_bytes(&utf16)
+            .with_standby(&web, &a, &b)
+            .unwrap();
+        assert_eq!(moved.to_bytes(), "web b # café\n".as_bytes());
+    }
 
     fn site(host: &str, address: &str, disks: &[&str]) -> Site {
         let volume = |(number, disk): (u32, &&str)| ConfiguredVolume {

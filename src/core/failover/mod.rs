@@ -111,6 +111,14 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     let doubts_of_witnesses = must_be_dead.check_witnesses()?;
     let dead_hosts = must_be_dead.declared_hosts;
+    // Without a dead host this is a start, and has to wait for that upgrade like any other.
+    if dead_hosts.is_empty()
+        && let Some((host, why)) = facts.fleet.unsupported_hosts().next()
+    {
+        return Err(FailoverRefusal::NotPermitted(
+            why.describe_with_host(host).into(),
+        ));
+    }
 
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;

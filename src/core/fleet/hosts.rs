@@ -313,15 +313,22 @@ impl Fleet {
         for other in self.inventories().into_iter().skip(1) {
             hosts.push(self.contact_name_of(&other.host));
         }
-        hosts.extend(self.unsupported_hosts());
+        hosts.extend(self.unsupported_hosts().map(|(host, _)| host));
         hosts
     }
 
     /// The hosts that have answered with an unsupported version.
-    pub(crate) fn unsupported_hosts(&self) -> impl Iterator<Item = &HostName> {
+    pub(crate) fn unsupported_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.missing_hosts()
             .filter(|(_, why)| why.is_unsupported_version())
-            .map(|(host, _)| host)
+    }
+
+    /// Fails with the message about its version, if that is what the host has answered.
+    pub(crate) fn check_is_supported(&self, host: &HostName) -> Result<(), Message> {
+        match self.unsupported_hosts().find(|(it, _)| it.same_host(host)) {
+            Some((host, why)) => Err(why.describe_with_host(host)),
+            None => Ok(()),
+        }
     }
 
     /// Notes that the witnesses have found these hosts silent, for another process of this command.

@@ -92,6 +92,8 @@ impl Fleet {
 
     /// Refuses to switch off a host that is said to be dead, but answers this host or a witness.
     pub(crate) fn check_does_not_answer(&self, host: &HostName) -> Result<(), Failure> {
+        self.check_is_supported(host)
+            .map_err(|why| Failure::new(Exit::Refused, why))?;
         let answers = Reachability::Alive(ANSWERS_PING.to_string());
         let mut probes = self.probe_results_for(host);
         let (text, advice) = if self.has_answered(host) {

@@ -31,8 +31,6 @@ pub(crate) fn is_service_domain(domain: &Domain, host: &impl ServiceFacts) -> bo
     serves && !host.is_on_drbd(domain)
 }
 
-impl Inventory {}
-
 impl ServiceFacts for Inventory {
     fn domains(&self) -> &[Domain] {
         &self.domains

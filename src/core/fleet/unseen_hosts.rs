@@ -105,13 +105,9 @@ impl<'a> Domu<'a> {
 
 // The hosts that were asked and have not answered.
 impl<'a> Domu<'a> {
-    /// The other hosts that have answered, in whatever version.
-    pub(crate) fn other_living_hosts(&self) -> Vec<&HostName> {
-        let mut hosts = Vec::from_iter(self.on_other_answering_hosts().iter().map(|it| it.host));
-        if let Some(fleet) = self.fleet {
-            hosts.extend(fleet.unsupported_hosts());
-        }
-        hosts
+    /// The hosts of the fleet that have an unsupported version. Any of them may run the domU on other disks.
+    pub(crate) fn unsupported_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
+        Vec::from_iter(self.fleet.into_iter().flat_map(Fleet::unsupported_hosts))
     }
 
     /// The unanswered hosts that may run the domU or keep something of it, and what happened

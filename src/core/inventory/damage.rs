@@ -82,7 +82,7 @@ impl OwnFile {
             OwnFile::LastPrimaries => {
                 move_away.when(msg!("no missing host was using a disk of this one"))
             }
-            OwnFile::OutdatedData => move_away.when(msg!("no disk has failed lately")),
+            OwnFile::OutdatedData => move_away.when(msg!("the disks there have the newest data")),
             OwnFile::CancelledDiskJobs => move_away.when(msg!("no host has missed a disk cancel")),
             OwnFile::Maintenance => OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")),
             OwnFile::ClusterMaintenance => {

@@ -108,8 +108,6 @@ pub enum AutoFolderFix {
     ByHand(String),
 }
 
-impl XendomainsSnapshot {}
-
 impl AutoFolderFix {
     pub(crate) fn advice(&self) -> Advice {
         match self {

@@ -430,13 +430,13 @@ mod tests {
         }
     }
 
-    /// In quadratic time, each of these would take many minutes.
     #[test]
     fn a_password_in_latin_1_is_not_sent_garbled() {
         let text = plain_text::normalized_text(b"# \xe9\na fence_x password=\xe9\n");
         assert_eq!(faults(&text), ["2:20: a byte that is not UTF-8"]);
     }
 
+    /// In quadratic time, each of these would take many minutes.
     #[test]
     fn long_words_are_read() {
         assert_eq!(faults(&"x".repeat(5_000_000)).len(), 1);

@@ -51,7 +51,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
 }
 
 /// The decision if a host has an unsupported version. It is alive, and may run the domU on other disks
-/// or keep it off. That cannot be so for a domU that has run until now, or that a cluster places.
+/// or keep it off. A domU that has run here until now is exempt. So is one that a cluster places, and a
+/// failover decides by itself.
 pub(super) fn unknown_records(facts: &StartFacts<'_>) -> Option<Decision> {
     let why = facts.answers.unsupported_hosts.first()?;
     let must_know = facts.cause.is_automatic() || facts.cause == StartCause::Operator;

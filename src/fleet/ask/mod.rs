@@ -210,9 +210,8 @@ pub(crate) fn ask_with_optional_hosts(
         ..Fleet::new(here, answers)
     };
     // Only a host that has answered, in whatever version, is a witness, and only a silent one needs any.
-    let is_witness = |host: &HostName| {
-        fleet.has_answered(host) || fleet.unsupported_hosts().any(|it| it == host)
-    };
+    let is_witness =
+        |host: &HostName| fleet.has_answered(host) || fleet.check_is_supported(host).is_err();
     peers
         .probe_results
         .retain(|result| is_witness(&result.witness) && fleet.may_be_dead(&result.host));

@@ -1,5 +1,6 @@
 //! Adds lines to a file that the administrator edits as well.
 
+use crate::core::config::plain_text::FileText;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -15,7 +16,7 @@ pub(crate) fn add_lines(
     let path = Path::new(path);
     let mut text = match system.read(path) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => head.as_bytes().to_vec(),
-        text => text?,
+        text => FileText::for_editing(&text?).to_bytes(),
     };
     if !text.is_empty() && !text.ends_with(b"\n") {
         text.push(b'\n');

@@ -32,8 +32,10 @@ pub(crate) const RECORD: Record<LeftBehind> = Record::new(
 
 /// What can be read of the record. A permission also needs [`Record::read_whole`] to succeed.
 pub(crate) fn read(system: &dyn System) -> LeftBehind {
+    // In this order, an entry that is being moved is in one of the two.
+    let in_notes = in_domu_notes::read(system);
     let mut record = RECORD.known_entries(system);
-    record.merge(&in_domu_notes::read(system));
+    record.merge(&in_notes);
     record
 }
 

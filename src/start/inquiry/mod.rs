@@ -14,7 +14,7 @@ mod first_decision;
 mod marks;
 mod under_lock;
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
@@ -22,7 +22,7 @@ use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::old_copies;
@@ -37,6 +37,8 @@ use crate::system::System;
 #[derive(Debug)]
 pub(crate) struct StartInquiry {
     peers: Peers,
+    /// Hosts that are asked even if they are no peers of this one.
+    further_hosts: Vec<HostName>,
     /// In a cold move: the resources whose absent hosts were disconnected before the shutdown.
     disconnected_for_move: Vec<ResourceName>,
     /// What the whole fleet runs. It is asked once, before the first automatic start.
@@ -53,6 +55,7 @@ impl StartInquiry {
     pub(crate) fn new(system: &dyn System, host_state: &HostState) -> StartInquiry {
         StartInquiry {
             peers: Peers::new(system, &host_state.host),
+            further_hosts: Vec::new(),
             disconnected_for_move: Vec::new(),
             fleet: None,
             has_blank_peer: false,
@@ -61,10 +64,14 @@ impl StartInquiry {
         }
     }
 
-    /// Notes that these hosts have answered the same command before, in whatever version.
-    pub(crate) fn with_answered_hosts(mut self, hosts: &[&HostName]) -> StartInquiry {
-        for host in hosts {
+    /// Notes the hosts that have answered the same command before, about this domU.
+    pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> StartInquiry {
+        for on_host in domu.on_other_answering_hosts() {
+            self.peers.set_state(on_host.host, PeerState::Answered);
+        }
+        for (host, _) in domu.unsupported_hosts() {
             self.peers.set_state(host, PeerState::Answered);
+            self.further_hosts.push(host.clone());
         }
         self
     }
@@ -101,7 +108,13 @@ impl StartInquiry {
         if !shared_resources_of(&planned.disks).is_empty() {
             return self;
         }
-        let may_have_disk = |host: &HostName| may_have_disk(host_state, planned, host);
+        let resources = all_resources_of(&planned.disks);
+        let may_have_disk = |host: &HostName| {
+            resources.iter().any(|name| {
+                let configured = host_state.drbd.configured_resource(name);
+                configured.is_none_or(|configured| configured.may_have_host(host))
+            })
+        };
         let domu = fleet.domu(&planned.domu);
         for asked in &fleet.others {
             match &asked.answer {
@@ -157,7 +170,10 @@ impl StartInquiry {
         let resources = all_resources_of(&planned.disks);
         let of_peers = || self.moves_known_to_peers(system, host_state);
         let former = old_copies::possible_runners(system, &host_state.host, of_peers);
-        let hosts = hosts_to_ask(host_state, planned, &former);
+        let mut hosts = hosts_to_ask(host_state, planned, &former);
+        for host in &self.further_hosts {
+            add_host(&mut hosts, host);
+        }
         self.check_own_declarations(system, host_state, &resources);
         // An absent host may have no config that names these.
         let mut cut_off = Vec::from_iter(own_resources_of(&planned.disks).into_iter().cloned());
@@ -180,7 +196,7 @@ impl StartInquiry {
             // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),
             not_sent_to: self.not_sent_to(&unanswered_hosts),
-            unsupported_hosts: self.unsupported_hosts(host_state, planned, &unanswered_hosts),
+            unsupported_hosts: self.unsupported_hosts(),
             unanswered_hosts,
             declared_dead,
             own_generations: host_state.drbd.generations(system, &cut_off),
@@ -230,18 +246,12 @@ impl StartInquiry {
         found
     }
 
-    /// Those of `hosts` that may keep records of the domU, and have an unsupported version.
-    fn unsupported_hosts(
-        &self,
-        host_state: &HostState,
-        planned: &PlannedStart,
-        hosts: &[HostName],
-    ) -> Vec<Message> {
+    /// A message for each host that has shown an unsupported version, to whichever question.
+    fn unsupported_hosts(&self) -> Vec<Message> {
         let mut found = Vec::new();
-        for host in hosts {
+        for host in self.peers.addresses() {
             if let PeerState::Failed(error) = self.peers.state(host)
                 && error.fault == PeerFault::UnsupportedVersion
-                && may_know_domu(host_state, planned, host)
             {
                 found.push(error.message());
             }
@@ -330,19 +340,6 @@ fn hosts_to_ask(
         }
     }
     hosts
-}
-
-fn may_have_disk(host_state: &HostState, planned: &PlannedStart, host: &HostName) -> bool {
-    all_resources_of(&planned.disks).into_iter().any(|name| {
-        let configured = host_state.drbd.configured_resource(name);
-        configured.is_none_or(|configured| configured.may_have_host(host))
-    })
-}
-
-/// Whether the host may have a disk of the domU, or the domU's table entry names it.
-fn may_know_domu(host_state: &HostState, planned: &PlannedStart, host: &HostName) -> bool {
-    let entry = host_state.table.entry(&planned.domu);
-    may_have_disk(host_state, planned, host) || entry.is_some_and(|it| has_host(&it.hosts, host))
 }
 
 fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {

@@ -224,8 +224,7 @@ impl<'a> Domu<'a> {
     }
 
     fn objection_by_unsupported_host(&self) -> Option<Note> {
-        let mut unanswered = self.relevant_unanswered_hosts().into_iter();
-        let (host, why) = unanswered.find(|(_, why)| why.is_unsupported_version())?;
+        let (host, why) = self.unsupported_hosts().into_iter().next()?;
         Some(why.describe_with_host(host).into())
     }
 

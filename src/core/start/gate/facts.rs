@@ -88,7 +88,7 @@ pub struct PeerAnswers {
     pub unanswered_hosts: Vec<HostName>,
     /// Those of them to which no request could even be sent, each with the reason.
     pub not_sent_to: Vec<(HostName, Message)>,
-    /// A message for each of them that may keep records of the domU, and has an unsupported version.
+    /// A message for each host that has an unsupported version.
     pub unsupported_hosts: Vec<Message>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.

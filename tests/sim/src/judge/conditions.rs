@@ -219,7 +219,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
         "no missing host was using a disk of this one",
         only_a_person,
     ),
-    ("no disk has failed lately", only_a_person),
+    ("the disks there have the newest data", only_a_person),
     ("no host has missed a disk cancel", only_a_person),
     ("that is lost", only_a_person),
     // Only a person: what is meant, or planned.

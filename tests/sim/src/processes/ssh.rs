@@ -33,7 +33,9 @@ pub(crate) fn run(ctx: &Ctx<'_>, session: &Session, folder: &Folder, args: &[&st
     if connection.argv == ["true"] {
         return finish_answer(&ctx, &connection, Printed::default());
     }
-    let command = command(folder, &connection).or_else(|| script(folder, &connection, args));
+    let (before, last) = split_at_and(&connection.argv);
+    let first = command(folder, &connection, before);
+    let command = command(folder, &connection, last).or_else(|| script(folder, &connection, args));
     let Some(mut command) = command else {
         let name = connection.argv.first().cloned().unwrap_or_default();
         return finish_answer(
@@ -46,18 +48,35 @@ pub(crate) fn run(ctx: &Ctx<'_>, session: &Session, folder: &Folder, args: &[&st
         session.register(ctx.host, this, "ssh");
     }
     let mut said = Printed::default();
+    let mut first_output = String::new();
+    if let Some(mut first) = first {
+        session.unlocked(|| {
+            if let Ok(output) = first.stdin(Stdio::null()).output() {
+                first_output = String::from_utf8_lossy(&output.stdout).into_owned();
+            }
+        });
+    }
     session.unlocked(|| match command.spawn() {
         Ok(child) => said = converse(child, &ctx, folder, &connection),
         Err(why) => said = Printed::fail(126, format!("sh: 1: {why}\n")),
     });
+    said.out.insert_str(0, &first_output);
     ctx.lab.exit_if_killed(ctx.host, ctx.caller);
     finish_answer(&ctx, &connection, said)
 }
 
+/// The two commands of `xen-migrate --version && …`. Otherwise the first one is empty.
+fn split_at_and(argv: &[String]) -> (&[String], &[String]) {
+    match argv {
+        [_, version, and, ..] if version == "--version" && and == "&&" => (&argv[..2], &argv[3..]),
+        _ => (&[], argv),
+    }
+}
+
 /// The command on the other host. Only simulated programs and xen-drbd run there: a shell would be
 /// one of the real machine.
-fn command(folder: &Folder, connection: &Connection) -> Option<Command> {
-    let (name, args) = connection.argv.split_first()?;
+fn command(folder: &Folder, connection: &Connection, argv: &[String]) -> Option<Command> {
+    let (name, args) = argv.split_first()?;
     let name = name.rsplit('/').next().unwrap_or(name);
     let bin = folder.bin(&connection.there);
     let ours = NAMES.contains(&name);
