@@ -794,7 +794,7 @@ fn a_peer_of_another_version() {
             A,
             verb,
             4,
-            &["install the same version on both Dom0s"],
+            &["unsupported version of xen-drbd (protocol 2); upgrade dom0-alpha"],
         );
         assert!(
             !ran.err.contains("is the forced command of our key"),

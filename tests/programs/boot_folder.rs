@@ -29,7 +29,7 @@ const WAYS: [(&str, &str, &str); 10] = [
         "name = 'NAME'\nmemory = 64\nfor x in y: pass\n",
         "config error",
     ),
-    ("", "name = 'NAME'\0\n", "config parsing error"),
+    ("", "name = 'NAME'\0\n", "U+0000"),
     ("~", "name = 'NAME'\n", "ignored"),
     (".dpkg-old", "name = 'NAME'\n", "ignored"),
     ("/web.cfg", "name = 'NAME'\n", "ignored, a folder"),

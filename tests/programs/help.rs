@@ -72,7 +72,7 @@ fn the_full_help_groups_the_verbs_and_has_the_rest() {
     lab.set_language(Language::french());
     for line in ["xen-migrate --help", "xen-drbd-auto --help"] {
         let help = output(&lab, line);
-        assert!(help.contains("\nAprès une panne"), "{help}");
+        assert!(help.contains("\nDémarrer et arrêter"), "{help}");
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::core::config::file_error::Fault;
 use crate::msg;
+use encoding_rs::{Encoding, UTF_8};
 use serde::{Deserialize, Serialize};
 
 /// A file that is edited and written back. Each character stands for one byte, so comments keep
@@ -21,7 +22,8 @@ impl FileText {
 
     /// The file in a form to which lines in UTF-8 can be added. Only UTF-16 has to be converted.
     pub(crate) fn for_editing(bytes: &[u8]) -> FileText {
-        if bytes.contains(&0) {
+        let marked = Encoding::for_bom(bytes);
+        if marked.is_some_and(|(encoding, _)| encoding != UTF_8) {
             return FileText::of_bytes(normalized_text(bytes).as_bytes());
         }
         FileText::of_bytes(bytes)
@@ -31,7 +33,7 @@ impl FileText {
 /// Decodes UTF-8, or what a byte-order mark names, removes invisible characters, and makes all line
 /// ends `\n`. An invalid byte, as of a comment in Latin-1, becomes U+FFFD.
 pub fn normalized_text(bytes: &[u8]) -> String {
-    let (text, _, _) = encoding_rs::UTF_8.decode(bytes);
+    let (text, _, _) = UTF_8.decode(bytes);
     let mut text = text.into_owned();
     text.retain(|c| !is_invisible(c));
     if text.contains('\r') {

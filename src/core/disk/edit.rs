@@ -191,10 +191,11 @@ impl FileText {
         }
         lines.extend(new_line);
         // An empty table is taken for an accident.
-        if lines.iter().all(|line| line.trim().is_empty()) {
-            lines = vec![format!("# {domu} has moved to another home.")];
+        let edited = FileText(lines.join("\n") + "\n");
+        if edited.decoded().trim().is_empty() {
+            return FileText(format!("# {domu} has moved to another home.\n"));
         }
-        FileText(lines.join("\n") + "\n")
+        edited
     }
 
     /// The lines of the table with the bytes that they have, as its parser counts them.

@@ -297,6 +297,7 @@ pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), F
 /// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also
 /// that of another domU: the replication network may be up while that of ssh is down.
 fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+    check_is_supported(fleet, host)?;
     if fleet.has_answered(host) {
         return Err(FailoverRefusal::HostAnswers(host.clone()));
     }
@@ -304,6 +305,12 @@ fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), F
         Some(name) => Err(FailoverRefusal::StillConnected(host.clone(), name.clone())),
         None => Ok(()),
     }
+}
+
+/// Refuses if the host is up, but of a version that cannot tell what it runs.
+pub(super) fn check_is_supported(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+    let checked = fleet.check_is_supported(host);
+    checked.map_err(|why| FailoverRefusal::NotPermitted(why.into()))
 }
 
 pub(super) fn check_no_witness_reaches(

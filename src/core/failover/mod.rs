@@ -111,13 +111,11 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     let doubts_of_witnesses = must_be_dead.check_witnesses()?;
     let dead_hosts = must_be_dead.declared_hosts;
-    // Without a dead host this is a start, and has to wait for that upgrade like any other.
-    if dead_hosts.is_empty()
-        && let Some((host, why)) = facts.fleet.unsupported_hosts().next()
-    {
-        return Err(FailoverRefusal::NotPermitted(
-            why.describe_with_host(host).into(),
-        ));
+    // Without a dead host that had the domU this is a start, and waits for an upgrade like any other.
+    let is_only_a_start =
+        dead_hosts.is_empty() || (disks::is_failover_by_name(&permit) && facts.was_last_at_home());
+    if is_only_a_start && let Some((host, _)) = facts.fleet.unsupported_hosts().next() {
+        dead_hosts::check_is_supported(facts.fleet, host)?;
     }
 
     // The warnings, in the order in which they are printed.
@@ -132,6 +130,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         .filter_map(|it| fleet.here.holder_of_old_copy(it.name()));
     let holder = holders.find(|host| !fleet.has_answered(host));
     for host in namesake.into_iter().chain(holder) {
+        dead_hosts::check_is_supported(fleet, host)?;
         if !fleet.witnesses().is_empty() && fleet.probe_results_for(host).next().is_none() {
             return Ok(FailoverDecision::AskWitnesses(vec![host.clone()]));
         }
@@ -287,6 +286,15 @@ impl FailoverFacts<'_> {
             .or(self.named_dead.first())
             .or(first_in_table)
             .filter(|host| !host.same_host(here.host))
+    }
+
+    /// Whether this host is the domU's home, and nothing shows that the domU has left it.
+    fn was_last_at_home(&self) -> bool {
+        let here = self.domu.here();
+        let has_left = here
+            .state_entry
+            .is_some_and(|it| it.state != MigrationState::Here);
+        here.is_home() && !has_left && self.domu.location.host().is_none()
     }
 
     /// Whether the host may have a disk of the domU, or the table, the state file or `--dead`

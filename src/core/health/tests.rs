@@ -4,6 +4,7 @@ use crate::core::fleet::testing::inventory;
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
+use crate::core::inventory::xendomains::AutoFolderFix;
 use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
 use crate::core::migration::testing;
 use crate::core::snapshot::DomuSnapshot;
@@ -227,11 +228,13 @@ fn everything_that_can_be_wrong_is_reported() {
         }),
         ("even if a peer is running it", Level::Warning, |f| {
             auto(f, &["/etc/xen/auto/web"]);
+            started_by_xendomains(f);
             f.health_here().block_drbd_is_ours = Some(false);
         }),
         ("xendomains starts web at boot", Level::Warning, |f| {
             auto(f, &[]);
             f.here.configs[0].path = "/etc/xen/auto/web".into();
+            started_by_xendomains(f);
             f.health_here().block_drbd_is_ours = Some(false);
         }),
         ("was left enabled", Level::Warning, |f| {
@@ -357,6 +360,12 @@ fn auto(fixture: &mut Fixture, also: &[&str]) {
         one_host_disk: None,
         other_paths: also.iter().map(|p| p.to_string()).collect(),
     });
+}
+
+fn started_by_xendomains(fixture: &mut Fixture) {
+    let fix = AutoFolderFix::ByHand("/etc/xen/auto/web".into());
+    let starts = &mut fixture.health_here().xendomains.starts;
+    starts.insert("web".parse().unwrap(), fix);
 }
 
 fn unfenced(health: &mut Health) {
