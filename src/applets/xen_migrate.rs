@@ -11,7 +11,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::lifecycle;
-use crate::migration::recover;
+use crate::migration::{recover, replicas};
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
 use crate::{batch, disk, failover, power, standby, status};
@@ -28,7 +28,11 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.replace_config => {
             lifecycle::replace_config::run(context, &args.domus)
         }
-        XenMigrateVerb::Check(args) if args.sync_only => standby::send::sync_by_timer(context),
+        XenMigrateVerb::Check(args) if args.sync_only => {
+            let synced = standby::send::sync_by_timer(context);
+            replicas::resync_missed_writes(context);
+            synced
+        }
         XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),

@@ -1,5 +1,4 @@
-//! Prepares the other replicas for a demotion. With three of them, DRBD 9 can lose writes when no
-//! Primary is left.
+//! Prepares the other replicas for a demotion. DRBD 9 can lose writes when no Primary is left.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::replication::forgotten_writes::peers_passed_over;

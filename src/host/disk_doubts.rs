@@ -6,7 +6,7 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
@@ -171,11 +171,21 @@ pub(super) fn unverified_disks(
         let Some(here) = host_state.drbd.resource_without_options(name) else {
             continue;
         };
-        let mut theirs = others.iter().filter_map(|there| there.replica(name));
-        let is_owed = growing_disks::owed_verify(system, name).is_some()
-            || theirs.any(|it| it.owed_verify.is_some());
-        let last_writer = || LAST_WRITERS.known_entries(system).remove(name);
-        found.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
+        found.extend(unverified_disk(system, &here, others));
     }
     found
+}
+
+/// The same for one resource, with the snapshots of the `others` that were asked.
+pub(crate) fn unverified_disk(
+    system: &dyn System,
+    here: &ResourceSnapshot,
+    others: &[&DomuSnapshot],
+) -> Vec<DiskDoubt> {
+    let name = &here.replica.resource;
+    let mut theirs = others.iter().filter_map(|there| there.replica(name));
+    let is_owed = growing_disks::owed_verify(system, name).is_some()
+        || theirs.any(|it| it.owed_verify.is_some());
+    let last_writer = || LAST_WRITERS.known_entries(system).remove(name);
+    DiskDoubt::unverified(here, is_owed, last_writer)
 }

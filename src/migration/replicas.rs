@@ -6,22 +6,26 @@
 //! UUIDs of `drbdadm get-gi`), or blocks stay *marked* as out of sync. A resync ends both.
 
 use crate::core::action::{Action, Step};
-use crate::core::drbd::{Disk, Replica};
+use crate::core::drbd::{Disk, DrbdVersion, Replica};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::all_resources_of;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::drbd::loaded_version;
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::observe::inspect;
+use crate::host::observe::hostname;
+use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::declared::LAST_WRITERS;
+use crate::host::store::domu_lists;
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::system::{SleepEnd, System, To};
@@ -29,6 +33,9 @@ use std::time::Duration;
 
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
+
+/// How long the timer waits for them. Its next run looks again.
+const LONGEST_RESYNC_OF_TIMER: Duration = Duration::from_secs(60);
 
 /// How often the same resync is tried. After a forced promotion, the first resync passes on the new
 /// data generation, but leaves blocks marked as out of sync. A second one clears them.
@@ -39,8 +46,20 @@ const ATTEMPTS: usize = 2;
 pub(crate) enum RepairScope {
     /// Only different data generations, which mostly takes no time.
     Generations,
+    /// Only blocks that one side alone has marked, which shows the direction. The wait is short.
+    MissedWrites,
     /// Marked blocks too, which may be most of a disk.
     Everything,
+}
+
+impl RepairScope {
+    fn includes(self, mismatch: &ReplicaMismatch<'_>) -> bool {
+        match self {
+            RepairScope::Generations => mismatch.generations_differ(),
+            RepairScope::MissedWrites => mismatch.is_marked_only_on_source(),
+            RepairScope::Everything => true,
+        }
+    }
 }
 
 /// A resync that this command has begun.
@@ -63,6 +82,53 @@ pub(crate) fn repair(
         context.err(failure.text());
         Exit::Failed
     })
+}
+
+/// Whether a disk of the domU here has blocks marked towards a connected one, which DRBD will not
+/// copy by itself.
+pub(crate) fn has_marked_disk(system: &dyn System, here: &HostState, domu: &DomuName) -> bool {
+    let marked = Vec::from_iter(here.drbd.replicas.iter().filter(|it| is_marked(it)));
+    if marked.is_empty() {
+        return false;
+    }
+    let (_, disks) = here.find_config(system, domu);
+    let names = all_resources_of(&disks);
+    marked.iter().any(|it| names.contains(&&it.resource))
+}
+
+fn is_marked(replica: &Replica) -> bool {
+    replica.peers.len() > 1 && replica.differs_from_a_peer()
+}
+
+/// For the timer: copies the writes that a disk here has and a connected one lacks. At the next
+/// connect DRBD would forget them, and could overwrite this disk with the other.
+pub(crate) fn resync_missed_writes(context: Context<'_>) {
+    let system = context.system;
+    if loaded_version(system) != Some(DrbdVersion::V9) {
+        return;
+    }
+    let Ok(us) = hostname::host(system) else {
+        return;
+    };
+    let drbd = inspect::drbd_state(system, &us);
+    let marked = drbd.replicas.iter().filter(|it| is_marked(it));
+    for (domu, names) in domu_lists::domus_on(system, marked) {
+        // This look takes no lock, so lasting marks of another kind hold up no command.
+        let Ok(snapshot) = inspect::host_state(system, context.toolstack)
+            .and_then(|here| here.snapshot(system, &domu, &names, SnapshotPurpose::General))
+        else {
+            continue;
+        };
+        let others = inspect_on_hosts(system, &snapshot, &snapshot.hosts_to_compare_with());
+        let mismatches = Domu::from_snapshots(&snapshot, &others).mismatches();
+        let scope = RepairScope::MissedWrites;
+        if mismatches
+            .iter()
+            .any(|it| scope.includes(it) && it.is_repairable())
+        {
+            repair(context, &us, &domu, scope);
+        }
+    }
 }
 
 /// Runs [`repair`] for each domU on these disks whose replicas have different data generations. To
@@ -135,7 +201,11 @@ fn try_repair(
     domu: &DomuName,
     scope: RepairScope,
 ) -> CommandResult {
-    let deadline = context.system.clock() + LONGEST_RESYNC;
+    let longest = match scope {
+        RepairScope::MissedWrites => LONGEST_RESYNC_OF_TIMER,
+        _ => LONGEST_RESYNC,
+    };
+    let deadline = context.system.clock() + longest;
     let mut begun: Vec<Resync> = Vec::new();
     loop {
         // The session holds the domU's lock. It is dropped while a resync runs, because the domU
@@ -158,11 +228,7 @@ fn try_repair(
         let mut mismatches =
             Vec::from_iter(found.map(|it| it.with_last_writer(writers.get(it.resource()))));
         // Marked blocks that a resync of this command has left behind are repaired in any scope.
-        mismatches.retain(|mismatch| {
-            scope == RepairScope::Everything
-                || mismatch.generations_differ()
-                || begun.contains(&Resync::of(mismatch))
-        });
+        mismatches.retain(|it| scope.includes(it) || begun.contains(&Resync::of(it)));
         let Some(mismatch) = next_to_repair(&mismatches, &begun) else {
             // A resync may have rewritten what shows that a dead host has not been back.
             renew_absence_proofs(context.system, &here);

@@ -68,10 +68,7 @@ fn resync_marked_disks(context: Context<'_>, domu: &DomuName) {
     let Ok(here) = inspect::host_state(context.system, context.toolstack) else {
         return;
     };
-    let (_, disks) = here.find_config(context.system, domu);
-    let names = all_resources_of(&disks).into_iter();
-    let mut own = names.filter_map(|name| here.drbd.kernel_replica(name));
-    if own.any(|it| it.peers.len() > 1 && it.differs_from_a_peer()) {
+    if replicas::has_marked_disk(context.system, &here, domu) {
         replicas::repair(context, &here.host, domu, RepairScope::Everything);
     }
 }

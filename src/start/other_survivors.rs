@@ -1,4 +1,4 @@
-//! Keeps the connected disks in step when a resource is promoted while a third one is absent.
+//! Keeps the connected disks in step when a resource is promoted.
 //!
 //! Example: a resource has disks on A, B and C. A has died, and B starts the domU. C is the *other
 //! survivor*, and must go on getting B's writes. A *data generation* is DRBD's current UUID, and a
@@ -8,7 +8,8 @@
 //!
 //! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation
 //!   that the peers do not get.
-//! * A peer that has booted without the absent host stays Consistent, and gets no writes.
+//! * A peer that has booted without the absent host stays Consistent, and gets no writes. So does
+//!   the peer of a pair that has connected before the disk here was attached.
 //!
 //! [`OtherSurvivors::prepare`] runs before the promotion, and tries to make the disk here UpToDate.
 //! [`OtherSurvivors::finish`] runs after it, and resyncs the peers that have fallen behind.
@@ -23,6 +24,7 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
+use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::stored::absence::AbsentPeer;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
@@ -120,25 +122,21 @@ impl<'a> OtherSurvivors<'a> {
             return Ok(());
         }
         let mut has_resynced = false;
-        for peer in replica
-            .peers
-            .iter()
-            .filter(|peer| is_secondary_with_usable_disk(peer))
-        {
-            if has_own_generation {
+        let passed_over = peers_passed_over(&replica);
+        for peer in &replica.peers {
+            if has_own_generation && is_secondary_with_usable_disk(peer) {
                 // DRBD has not told the peer of the new generation, so the two may disagree on
                 // whether a resync is due. A handshake finds the generation, and begins the resync.
                 self.reconnect(peer)?;
                 has_resynced = true;
-            } else if peer.is_in_sync() && peer.has_consistent_disk() {
-                // DRBD sees no need for a resync. But the peer's disk is only Consistent, and gets
-                // no writes until a resync has made it UpToDate.
+            } else if passed_over.contains(&peer) {
+                // DRBD sees no need for a resync, but writes to the peer only after one.
                 PeerConnection {
                     configured: file,
                     peer,
                 }
                 .resync(system)?;
-                self.wait_for(peer, |now| now.is_in_sync() && !now.has_consistent_disk())?;
+                self.wait_for(peer, |now| now.is_in_sync() && !now.is_passed_over())?;
                 has_resynced = true;
             }
         }

@@ -12,7 +12,7 @@
 //! Say that a resource has disks on A, B and C, A is absent, and B starts the domU. If C is
 //! connected and its disk is as new as B's, C is called the *other survivor*.
 
-use crate::core::drbd::{DrbdVersion, Replica, Role};
+use crate::core::drbd::{DrbdVersion, Peer, Replica, Role};
 use crate::core::start::claim::check_no_peer_turned_away;
 use crate::core::start::claim::{
     Proof, check_after_promotion, check_no_peer_lost, has_runtime_options, option_changes,
@@ -103,7 +103,7 @@ fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -
     }
 }
 
-/// Promotes the resource. DRBD 9 can leave the other survivor behind at a promotion, so that it
+/// Promotes the resource. DRBD 9 can leave a connected replica behind at a promotion, so that it
 /// gets no more writes. [`OtherSurvivors`] tries to prevent that, and resyncs the peer afterwards
 /// if it has happened.
 pub(crate) fn promote(
@@ -112,16 +112,15 @@ pub(crate) fn promote(
     name: &ResourceName,
     may_force: bool,
 ) -> Result<(), Message> {
-    let is_beside_lost_disk =
-        may_force && drbd.kernel_replica(name).is_some_and(Replica::is_connected);
-    let survivors = match drbd.configured_resource(name) {
-        Some(configured)
-            if is_beside_lost_disk || other_survivors::has_other_survivors(drbd, name) =>
-        {
-            Some(OtherSurvivors::prepare(system, drbd, configured))
-        }
-        _ => None,
-    };
+    let replica = drbd.kernel_replica(name);
+    let is_beside_lost_disk = may_force && replica.is_some_and(Replica::is_connected);
+    let may_leave_peer_behind = is_beside_lost_disk
+        || replica.is_some_and(|it| it.connected_peers().any(Peer::is_passed_over))
+        || other_survivors::has_other_survivors(drbd, name);
+    let configured = drbd
+        .configured_resource(name)
+        .filter(|_| may_leave_peer_behind);
+    let survivors = configured.map(|it| OtherSurvivors::prepare(system, drbd, it));
     let method = make_primary(system, drbd, name, may_force)?;
     if let Some(survivors) = survivors {
         survivors.finish(method);

@@ -3,19 +3,27 @@
 //! Each turn plans which migrations the next one recovers. Both hosts of a migration may boot
 //! together, and should not recover it at the same time. So the source begins at once, and the
 //! target only after a usual pause.
+//!
+//! The blocks that are marked on the disks of a waiting domU are resynced at the same occasion.
 
 use crate::core::autostart::boot_state::BootState;
+use crate::core::storage::own_resources_of;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::declared::LAST_WRITERS;
 use crate::migration::recover;
+use crate::migration::replicas::{self, RepairScope};
+use crate::system::System;
 use crate::system::console::RedirectedConsole;
 
 /// The migrations that the next turn recovers before its round.
 #[derive(Default)]
 pub(super) struct PlannedRecoveries {
     domus: Vec<DomuName>,
+    /// The waiting domUs whose disks have marked blocks, each with this host.
+    marked: Vec<(DomuName, HostName)>,
     /// [`PlannedRecoveries::plan`] has run before.
     has_planned: bool,
 }
@@ -31,6 +39,7 @@ impl PlannedRecoveries {
     /// could not be read.
     pub(super) fn plan(
         &mut self,
+        system: &dyn System,
         host_state: Option<&HostState>,
         boot_state: &BootState,
     ) -> RecoveryTiming {
@@ -52,6 +61,13 @@ impl PlannedRecoveries {
         };
         self.has_planned = true;
         self.domus = in_flight.iter().map(|entry| entry.domu.clone()).collect();
+
+        let marked = host_state.map_or_else(Vec::new, |it| marked_domus(system, it, boot_state));
+        let is_any_new = marked.iter().any(|it| !self.marked.contains(it));
+        self.marked = marked;
+        if is_any_new && self.domus.is_empty() {
+            return RecoveryTiming::AtOnce;
+        }
         timing
     }
 
@@ -69,7 +85,37 @@ impl PlannedRecoveries {
             let text = format!("xen-migrate recover {domu}: exit {}", exit.code());
             context.system.log(&text);
         }
+        for (domu, us) in &self.marked {
+            let exit = replicas::repair(quiet, us, domu, RepairScope::Everything);
+            let text = format!("{domu}: resync of the marked blocks: exit {}", exit.code());
+            context.system.log(&text);
+        }
     }
+}
+
+/// The waiting domUs with marked blocks. Without a known last writer, only a person may choose the
+/// direction of their resync.
+fn marked_domus(
+    system: &dyn System,
+    here: &HostState,
+    boot_state: &BootState,
+) -> Vec<(DomuName, HostName)> {
+    let mut found = Vec::new();
+    for (file, decisions) in boot_state.waiting_domus() {
+        if let Ok(domu) = decisions.name(file).parse::<DomuName>()
+            && replicas::has_marked_disk(system, here, &domu)
+        {
+            let (_, disks) = here.find_config(system, &domu);
+            let writers = LAST_WRITERS.known_entries(system);
+            if own_resources_of(&disks)
+                .into_iter()
+                .all(|it| writers.contains_key(it))
+            {
+                found.push((domu, here.host.clone()));
+            }
+        }
+    }
+    found
 }
 
 /// Whether this host leaves the recovery of a migration to the domU's home.

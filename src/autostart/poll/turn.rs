@@ -168,7 +168,7 @@ impl Daemon {
 
         let replicas = self.replicas_of_turn.as_deref();
         let usual_pause = self.pauses.choose(system, round, replicas, has_checked_all);
-        match self.recoveries.plan(host_state, &round.boot_state) {
+        match self.recoveries.plan(system, host_state, &round.boot_state) {
             RecoveryTiming::AtOnce => Duration::ZERO,
             RecoveryTiming::AfterUsualPause => usual_pause,
         }

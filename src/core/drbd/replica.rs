@@ -96,11 +96,11 @@ impl Peer {
             })
     }
 
-    /// Whether a disk of the peer is Consistent. A Primary of DRBD 9 does not write to such a disk.
-    pub(crate) fn has_consistent_disk(&self) -> bool {
-        self.volumes
-            .iter()
-            .any(|volume| volume.disk == Disk::Consistent)
+    /// Whether a Primary here gives a disk of this connected peer none of its writes, and no resync
+    /// either.
+    pub(crate) fn is_passed_over(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.any(|it| it.disk.gets_no_writes() && it.replication.is_established())
     }
 
     /// How many KiB this host has marked as out of sync with the peer, whatever its state.
@@ -272,23 +272,26 @@ impl Replica {
         let own = self.volumes.iter().find(|it| it.number == volume.number)?;
         let mut of_peers = self.connected_peers().flat_map(|it| &it.volumes);
         let is_at_rest = of_peers.all(|it| it.replication.is_established());
-        let is_left = match own.disk {
-            // Beside a failed disk it stays Consistent for a reason.
-            Disk::Consistent => {
-                self.is_connected()
-                    && self.uncompared_peer_volume().is_none()
-                    && !self.peer_is_primary()
-            }
-            Disk::Outdated => is_at_rest && self.is_passed_over_by(peer),
-            _ => is_at_rest && self.owes_full_resync,
-        };
+        // Beside a failed disk it stays Consistent for a reason.
+        let is_left_consistent = own.disk == Disk::Consistent
+            && self.is_connected()
+            && self.uncompared_peer_volume().is_none()
+            && !self.peer_is_primary();
+        let lacks_writes =
+            self.owes_full_resync || (own.disk.gets_no_writes() && self.is_passed_over_by(peer));
+        let is_left = is_left_consistent || (is_at_rest && lacks_writes);
         let is_peer_at_rest = volume.disk == Disk::UpToDate && volume.replication.is_established();
         (is_left && is_peer_at_rest).then_some(&own.disk)
     }
 
     /// Whether `peer` is a Primary that gives the disk here none of its writes, and no resync either.
     pub(crate) fn is_passed_over_by(&self, peer: &Peer) -> bool {
-        self.is_outdated() && peer.role == Role::Primary && peer.is_in_sync()
+        self.gets_no_writes() && peer.role == Role::Primary && peer.is_in_sync()
+    }
+
+    /// Whether [`Disk::gets_no_writes`] holds for a disk here.
+    pub(crate) fn gets_no_writes(&self) -> bool {
+        self.volumes.iter().any(|it| it.disk.gets_no_writes())
     }
 
     /// A connected peer whose disk may have the newest data, while the one here is Outdated.

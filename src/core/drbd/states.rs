@@ -189,6 +189,12 @@ impl Disk {
         matches!(self, Disk::UpToDate | Disk::Consistent)
     }
 
+    /// Whether the disk falls behind unnoticed beside a Primary. DRBD writes only to a disk that is
+    /// UpToDate or being resynced, and yet may call any other that it trusts UpToDate later.
+    pub(crate) fn gets_no_writes(&self) -> bool {
+        self.is_attached() && !self.is_unusable() && *self != Disk::UpToDate
+    }
+
     /// Whether no domU can start from it, not even with older data. Unlike [`Disk::is_lost`], this
     /// is about the data: an Inconsistent disk is attached, and yet unusable.
     pub(crate) fn is_unusable(&self) -> bool {

@@ -192,5 +192,5 @@ fn lacks_generation(disk: &DiskOnHost<'_>) -> bool {
 /// Whether the peer's disk is only Consistent and lacks data, while DRBD sees no need for a resync.
 fn lags_without_resync(peer: &Peer) -> bool {
     // "In sync" is only what DRBD's states say. Its bitmap can have marked blocks all the same.
-    peer.is_in_sync() && peer.has_consistent_disk() && peer.out_of_sync_kib() > 0
+    peer.is_in_sync() && peer.is_passed_over() && peer.out_of_sync_kib() > 0
 }

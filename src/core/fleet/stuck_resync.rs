@@ -118,6 +118,7 @@ pub(crate) fn may_have_standstill(replica: &Replica) -> bool {
         peer.volumes.iter().any(|it| {
             is_in_resync(it)
                 || matches!(it.disk, Disk::Outdated | Disk::Inconsistent)
+                || (replica.role == Role::Primary && peer.is_passed_over())
                 || replica.lagging_disk(peer, it).is_some()
         })
     })
@@ -148,7 +149,8 @@ impl<'a> Standstill<'a> {
     /// The link as `host` shows it, if that host may end the standstill.
     pub(crate) fn link_to_end(&self, host: &HostName) -> Option<StuckLink<'a>> {
         // Only its own host can tell whether a Primary can do without the link.
-        let is_judged = self.far.is_some() || self.peer.role == Role::Secondary;
+        let is_judged =
+            self.far.is_some() || self.peer.role == Role::Secondary || self.needs_only_a_resync();
         let (near, peer, far) = match self.far {
             Some(far) if far.host == host => (far, far.peer(self.end)?, Some(self.end)),
             _ if self.end.host == host && is_judged => (self.end, self.peer, self.far),
@@ -179,7 +181,10 @@ impl<'a> Standstill<'a> {
 
     /// Whether the link itself works, so that it need not be interrupted.
     fn needs_only_a_resync(&self) -> bool {
-        self.lagging_disk.is_some_and(|it| *it != Disk::Consistent)
+        // Among Secondaries, DRBD trusts a Consistent disk again only at a connect.
+        let needs_no_connect =
+            |disk: &Disk| *disk != Disk::Consistent || self.peer.role == Role::Primary;
+        self.lagging_disk.is_some_and(needs_no_connect)
             && behind_after_reconnect(self.end, self.peer, self.far) == Some(Behind::Here)
     }
 

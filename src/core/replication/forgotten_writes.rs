@@ -1,7 +1,7 @@
 //! Finds the disk that a reconnect would leave without some writes, although DRBD calls it UpToDate.
 //!
-//! DRBD 9 gives an Outdated disk no writes, but it may give it the Primary's new generation. The
-//! other hosts mark what that disk misses. When two disks of one generation connect, DRBD clears
+//! DRBD 9 writes to no disk that is Outdated or only Consistent, but may leave it in the Primary's
+//! generation. The other hosts mark what that disk misses. When two disks of one generation connect, DRBD clears
 //! those marks and copies nothing. So that disk is invalidated first, which only its host can do,
 //! or it gets the marked blocks without a reconnect.
 
@@ -26,10 +26,6 @@ pub(crate) fn behind_after_reconnect(
     peer: &Peer,
     far: Option<HostReplica<'_>>,
 ) -> Option<Behind> {
-    // Only the writes of a third host can pass one of two connected disks by.
-    if !near.configured.has_three_disks() {
-        return None;
-    }
     let far_replica = far.map(|it| it.replica);
     if has_no_safe_source(near.replica, far_replica) {
         return Some(Behind::Unknown);
@@ -39,6 +35,10 @@ pub(crate) fn behind_after_reconnect(
     }
     if far_replica.is_some_and(|it| has_hidden_gaps(it, Some(near.replica))) {
         return Some(Behind::There);
+    }
+    // Only the writes of a third host can pass one of two connected Secondaries by.
+    if !near.configured.has_three_disks() {
+        return None;
     }
     if far.is_some_and(|far| have_other_generations(near.replica, far.replica)) {
         return None;
@@ -59,13 +59,12 @@ pub(crate) fn needs_generation(replica: &Replica) -> bool {
     let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
     let is_beginning = volumes.any(|it| it.replication.is_beginning());
     let may_be_far_end = replica.is_outdated() && replica.has_connected_peer();
-    replica.peers.len() > 1 && (is_beginning || may_be_far_end)
+    replica.peers.iter().any(Peer::is_named) && (is_beginning || may_be_far_end)
 }
 
 /// Whether the disk here misses writes, which DRBD forgets as soon as a link flaps, or has forgotten.
 pub(crate) fn misses_writes(replica: &Replica) -> bool {
-    replica.owes_full_resync
-        || (replica.is_outdated() && replica.peers.len() > 1 && replica.peer_is_primary())
+    replica.owes_full_resync || (replica.gets_no_writes() && replica.peer_is_primary())
 }
 
 /// Whether no good disk is in reach, and the generations do not prove which of these is better.
@@ -105,12 +104,12 @@ pub(crate) fn owed_resync_paths(name: &ResourceName) -> [String; 2] {
 /// The peers that get none of this Primary's writes. DRBD may call them UpToDate at its demotion.
 pub(crate) fn peers_passed_over(replica: &Replica) -> Vec<&Peer> {
     let is_only_writer = replica.role == Role::Primary && !replica.peer_is_primary();
-    if !is_only_writer || !replica.is_up_to_date() || replica.peers.len() < 2 {
+    if !is_only_writer || !replica.is_up_to_date() {
         return Vec::new();
     }
-    let is_left = |it: &PeerVolume| it.disk == Disk::Outdated && it.replication.is_established();
-    let peers = replica.connected_peers();
-    peers.filter(|it| it.volumes.iter().any(is_left)).collect()
+    // DRBD 8 has no resync of only the marked blocks, and leaves no connected disk behind.
+    let peers = replica.connected_peers().filter(|it| it.is_named());
+    peers.filter(|it| it.is_passed_over()).collect()
 }
 
 /// Then DRBD keeps the marks, and copies those blocks by itself.

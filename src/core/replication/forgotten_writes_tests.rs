@@ -112,3 +112,27 @@ fn a_primary_is_never_overwritten() {
     ends.1.replica.peers[0].role = Role::Primary;
     assert_eq!(from_both_ends(&ends), [None, None]);
 }
+
+#[test]
+fn a_primary_passes_over_every_trusted_disk_that_is_not_up_to_date() {
+    let cases = [
+        (Disk::Consistent, true),
+        (Disk::Outdated, true),
+        (Disk::UpToDate, false),
+        (Disk::Inconsistent, false),
+        (Disk::Diskless, false),
+    ];
+    for (disk, is_passed_over) in cases {
+        let (mut standby, mut primary) = link(disk.clone(), 0, 0);
+        standby.replica.peers[0].role = Role::Primary;
+        primary.replica.role = Role::Primary;
+        // Both ends see the same, with a third host and without.
+        for peer_count in [2, 1] {
+            standby.replica.peers.truncate(peer_count);
+            primary.replica.peers.truncate(peer_count);
+            let found = peers_passed_over(&primary.replica);
+            assert_eq!(!found.is_empty(), is_passed_over, "{disk}");
+            assert_eq!(misses_writes(&standby.replica), is_passed_over, "{disk}");
+        }
+    }
+}

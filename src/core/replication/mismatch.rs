@@ -148,6 +148,12 @@ impl<'a> ReplicaMismatch<'a> {
             && (!target.is_primary() || are_even)
     }
 
+    /// Whether the source alone has marks, as for writes that the target has missed.
+    pub(crate) fn is_marked_only_on_source(&self) -> bool {
+        let (source, target) = (self.source, self.target);
+        source.out_of_sync_kib_with(target) > 0 && target.out_of_sync_kib_with(source) == 0
+    }
+
     /// Whether the disk of `host` may lack writes that the other one has.
     pub(crate) fn has_missed_writes_on(&self, host: &HostName) -> bool {
         self.cause == OutOfSyncCause::MissedWrites && self.target.host.same_host(host)

@@ -264,6 +264,8 @@ impl DiskDoubt {
         // The guest has just run on this data on the source, and the move has checked that the
         // config here has all of its disks.
         let is_cold_arrival = cause == StartCause::ColdArrival;
+        let is_ordinary_start =
+            cause.is_automatic() || matches!(cause, StartCause::Operator | StartCause::Hotplug);
         match self {
             // Not even the operator can accept a mapping that is stale for certain.
             DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
@@ -271,11 +273,8 @@ impl DiskDoubt {
                 is_named_in_failover
             }
             // Any other start has no better replica, or has just run on this one.
-            DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => {
-                cause != StartCause::Operator && !cause.is_automatic()
-            }
-            // A connect clears the marks of missed writes, so those after a boot are from a resync.
-            DiskDoubt::Marked(..) => cause != StartCause::Operator && !cause.is_for_cluster(),
+            DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => !is_ordinary_start,
+            DiskDoubt::Marked(..) => !is_ordinary_start && !cause.is_for_cluster(),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.

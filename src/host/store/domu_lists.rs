@@ -6,13 +6,14 @@
 //! A file that cannot be read counts as missing. The next sync writes it again, and until then a
 //! failover has to guess which domUs to start.
 
+use crate::core::drbd::Replica;
 use crate::core::inventory::HostProblem;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::standby::delivery::{OwnList, timer_problem};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
@@ -138,6 +139,28 @@ pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
         }
     }
     lists
+}
+
+/// The domUs that use these replicas, by the list of this host and those that it has received. Each
+/// resource is given with one domU only.
+pub(crate) fn domus_on<'a>(
+    system: &dyn System,
+    replicas: impl Iterator<Item = &'a Replica>,
+) -> Vec<(DomuName, Vec<ResourceName>)> {
+    let mut left = Vec::from_iter(replicas.map(|it| it.resource.clone()));
+    let mut found = Vec::new();
+    if left.is_empty() {
+        return found;
+    }
+    let own = read_own(system).list;
+    let received = all_received(system);
+    for (domu, listed) in received.values().chain([&own]).flat_map(|it| &it.domus) {
+        let names = Vec::from_iter(left.extract_if(.., |it| listed.resources.contains(it)));
+        if !names.is_empty() {
+            found.push((domu.clone(), names));
+        }
+    }
+    found
 }
 
 pub(crate) fn read_received(system: &dyn System, host: &HostName) -> Option<DomuList> {

@@ -105,7 +105,7 @@ impl<'a> NewDisk<'a> {
         // The boot state tells whether `xen-drbd-auto start` was given `--trust-quorum`.
         let trust_quorum =
             autostart_files::try_boot_state(system).is_ok_and(|boot_state| boot_state.trust_quorum);
-        let old_data = self.old_data_doubt(&domu, reason);
+        let doubts = self.doubts(&domu, reason);
         Ok(decide_attach(&AttachFacts {
             domu: &domu,
             reason,
@@ -116,7 +116,7 @@ impl<'a> NewDisk<'a> {
             trust_quorum,
             dead_peers,
             lock_holder,
-            doubts: old_data.as_slice(),
+            doubts: &doubts,
             read_errors: &read_errors,
         }))
     }
@@ -182,13 +182,25 @@ impl<'a> NewDisk<'a> {
         target.is_ok_and(|(name, _)| name == *self.resource.name())
     }
 
-    /// The doubt that the resource holds old data. Only a new start is
-    /// checked. For the other reasons the resource is in use already, here or on the source of a
-    /// migration.
-    fn old_data_doubt(&self, domu: &DomuName, reason: AttachReason) -> Option<DiskDoubt> {
+    /// The reasons not to trust the resource's data. Only a new start is checked. For the other
+    /// reasons the resource is in use already, here or on the source of a migration.
+    fn doubts(&self, domu: &DomuName, reason: AttachReason) -> Vec<DiskDoubt> {
         if reason != AttachReason::Start {
-            return None;
+            return Vec::new();
         }
+        let mut doubts = Vec::from_iter(self.old_data_doubt(domu));
+        if let Some(mut here) = self
+            .resource
+            .drbd
+            .resource_without_options(self.resource.name())
+        {
+            here.replica = self.resource.replica.clone();
+            doubts.extend(disk_doubts::unverified_disk(self.system, &here, &[]));
+        }
+        doubts
+    }
+
+    fn old_data_doubt(&self, domu: &DomuName) -> Option<DiskDoubt> {
         let us = hostname::host(self.system).ok()?;
         let disks = Disks {
             system: self.system,

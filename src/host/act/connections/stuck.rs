@@ -54,20 +54,9 @@ pub(crate) fn end_of_batch(
 
 /// For the timer: ends those that keep a running guest's writes from a disk here.
 pub(crate) fn end_where_writes_are_missed(context: Context<'_>, here: &HostState) {
-    let mut missing = Vec::from_iter(here.drbd.replicas.iter().filter(|it| misses_writes(it)));
-    if missing.is_empty() {
-        return;
-    }
-    let own = domu_lists::read_own(context.system).list;
-    let received = domu_lists::all_received(context.system);
-    let mut wanted = Vec::new();
-    for (domu, listed) in received.values().chain([&own]).flat_map(|it| &it.domus) {
-        let is_its = |it: &mut &Replica| listed.resources.contains(&it.resource);
-        let names = suspects(missing.extract_if(.., is_its));
-        if !names.is_empty() {
-            wanted.push((domu.clone(), names));
-        }
-    }
+    let replicas = here.drbd.replicas.iter();
+    let missing = replicas.filter(|it| misses_writes(it) && may_have_standstill(it));
+    let wanted = domu_lists::domus_on(context.system, missing);
     watch_own_links(context, &here.host, &wanted);
 }
 
