@@ -4,8 +4,9 @@
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{OutdateKind, OutdateRequest, may_go_on_alone, needs_outdating};
-use crate::core::drbd::{Disk, Role};
+use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::inventory::Inventory;
+use crate::core::replication::mismatch::{HostReplica, has_gone_on_alone};
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
@@ -14,6 +15,7 @@ use crate::host::act::services::{delete, exists, write};
 use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::declared::WATCHED_PEERS;
 use crate::host::store::record::{IfFull, Record, Rules};
 use crate::host::store::resyncs;
 use crate::peer::RemoteHost;
@@ -31,7 +33,7 @@ fn bid_paths(name: &ResourceName) -> [String; 2] {
     ]
 }
 
-/// When the timer has last seen each replica here UpToDate beside another. It is only shown.
+/// When the timer has last seen each replica here UpToDate beside another.
 pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Record::new(
     "/var/lib/xen-migrate/last-replicated.json",
     Rules {
@@ -50,6 +52,29 @@ const UNWRITTEN: Record<Vec<OldGeneration>> = Record::new(
         ..Rules::CACHE
     },
 );
+
+/// Whether a host may have gone on alone while this one was off, although DRBD calls the replica
+/// UpToDate. It does so after a boot unless the link has fencing.
+pub(crate) fn may_have_slept_through_writes(
+    system: &dyn System,
+    here: &DrbdState,
+    name: &ResourceName,
+) -> bool {
+    let is_alone =
+        |it: &Replica| it.role == Role::Secondary && it.is_up_to_date() && !it.has_connected_peer();
+    if !here.kernel_replica(name).is_some_and(is_alone) {
+        return false;
+    }
+    let watched = WATCHED_PEERS.known_entries(system);
+    let is_unwatched = |link: &DrbdLink<'_>| {
+        let is_watched = |host| watched.iter().any(|it| it.is_about(name, host));
+        !link.has_fencing && !link.host().is_some_and(is_watched)
+    };
+    let absent = here.absent_links(name);
+    absent.iter().any(is_unwatched)
+        && LAST_REPLICATED.known_entries(system).contains_key(name)
+        && here.absent_hosts_left_behind(system, name).len() < absent.len()
+}
 
 /// Whether the replica has every write, although DRBD calls it Outdated.
 pub(crate) fn is_unwritten(disks: Disks<'_>, record: &LeftBehind, name: &ResourceName) -> bool {
@@ -237,6 +262,47 @@ pub(crate) fn outdate_older_replicas(
             system.log(&why.english());
         }
     }
+}
+
+/// For the timer: outdates the replicas here without which a host that has just answered runs its
+/// guests. That host's own timer may be off, or unable to log in here.
+pub(crate) fn outdate_own_replicas(
+    system: &dyn System,
+    us: &HostName,
+    here: &DrbdState,
+    there: &Inventory,
+) -> Result<(), Message> {
+    let is_behind = |here: &DrbdState, theirs: HostReplica<'_>| {
+        let ours = here.resource_without_options(&theirs.replica.resource);
+        ours.is_some_and(|it| {
+            needs_outdating(&it.replica) && has_gone_on_alone(theirs, HostReplica::of(us, &it))
+        })
+    };
+    for replica in &there.replicas {
+        let name = &replica.resource;
+        let mut files = there.configured.iter();
+        let Some(configured) = files.find(|it| it.resource == *name) else {
+            continue;
+        };
+        let theirs = HostReplica {
+            host: &there.host,
+            replica,
+            configured,
+        };
+        if !is_behind(here, theirs) {
+            continue;
+        }
+        let _lock = lock(system)?;
+        let now = here.clone().with_current_replicas(system);
+        if let Some(file) = now
+            .configured_resource(name)
+            .filter(|_| is_behind(&now, theirs))
+        {
+            drbd::outdate(system, now.major_version, file)?;
+            system.log(&format!("{name}: outdated, {} goes on alone", there.host));
+        }
+    }
+    Ok(())
 }
 
 fn ask(

@@ -167,6 +167,12 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
     drbd.disks(system, &before.host).learn(told);
     for there in &answers {
         cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
+        system.log_error(cut_links::outdate_own_replicas(
+            system,
+            &before.host,
+            &drbd,
+            there,
+        ));
         lone_writes::protect_from(system, &drbd, there);
     }
     let _lock = domu_lists::lock_own(system)?;

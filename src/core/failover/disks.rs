@@ -64,9 +64,9 @@ pub(super) fn is_failover_by_name(permit: &Permit) -> bool {
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
-    // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
-    // long another host goes on without it.
-    is_up_to_date && !disk.is_suspect_as_standalone() && !has_old_data(disk, local)
+    // That is not enough. Without fencing a disk stays UpToDate, however long another host goes on
+    // without it.
+    is_up_to_date && !disk.is_suspect() && !has_old_data(disk, local)
 }
 
 fn has_old_data(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {

@@ -33,6 +33,7 @@ impl Inventory {
             unfinished_disks,
             cancelled_disk_jobs,
             consistent_but_newest,
+            unwatched,
             with_outdated_data,
             left_behind,
             guests_while_disconnected,
@@ -94,6 +95,7 @@ impl Inventory {
         add_missing(&mut self.receiving, receiving);
         add_missing(&mut self.problems, problems);
         add_missing(&mut self.consistent_but_newest, consistent_but_newest);
+        add_missing(&mut self.unwatched, unwatched);
         add_missing(&mut self.with_outdated_data, with_outdated_data);
         self.left_behind.merge(&left_behind);
         add_missing(&mut self.unmanaged_domains, unmanaged_domains);

@@ -176,6 +176,10 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead")]
     pub consistent_but_newest: Vec<ResourceName>,
+    /// The resources that DRBD calls UpToDate, although the host has not seen an absent peer's role
+    /// for all the time that it was up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<ResourceName>,
     /// The resources from whose data another replica has gone on, which DRBD does not show.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_outdated_data: Vec<ResourceName>,

@@ -16,6 +16,7 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::outdating::{can_show_age, may_go_on_alone};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::replication::verify;
 use crate::core::snapshot::ResourceSnapshot;
@@ -411,6 +412,20 @@ impl<'a> HostReplica<'a> {
         }
         verify::advice_if_disk_is_sound(self.host, command)
     }
+}
+
+/// Whether `theirs` goes on alone, with writes that `ours` lacks. A replica with writes of
+/// its own is in a split brain instead, which outdating it would decide.
+pub(crate) fn has_gone_on_alone(theirs: HostReplica<'_>, ours: HostReplica<'_>) -> bool {
+    let written_without =
+        |one: HostReplica<'_>, other| one.replica.kib_written_without(one.peer(other)?);
+    let is_in_use = theirs.is_primary()
+        && may_go_on_alone(theirs.replica, theirs.configured)
+        && theirs.replica.suspended.is_empty();
+    is_in_use
+        && can_show_age(ours.replica, ours.configured, theirs.host)
+        && written_without(theirs, ours).is_some_and(|kib| kib > 0)
+        && written_without(ours, theirs) == Some(0)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::slice;
 use super::commands::failover_all_for;
 use super::commands::{failover_advice_if, failover_all_command, failover_if_wanted};
 use super::{print_note, report_left_off, report_not_tried};
-use crate::core::drbd::{Connection, Disk};
+use crate::core::drbd::Disk;
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
@@ -154,17 +154,19 @@ fn old_data_message(orphan: &Orphan, host: &HostName, disk: &Disk) -> Message {
     if orphan.is_certainly_old() {
         return msg!("{} is not started: its data on {} is old.", domu, host);
     }
-    // An UpToDate disk is only in doubt if it is StandAlone, because a peer may have gone on
-    // without it. So the message names that state instead.
-    let drbd_state = match disk {
-        Disk::UpToDate => Connection::StandAlone.to_string(),
-        disk => disk.to_string(),
-    };
+    // DRBD's word would not explain the doubt about an UpToDate disk.
+    if *disk == Disk::UpToDate {
+        return msg!(
+            "{} is not started: its data on {} may be old (another host may have gone on alone).",
+            domu,
+            host
+        );
+    }
     msg!(
         "{} is not started: its data on {} may be old (DRBD {}).",
         domu,
         host,
-        drbd_state
+        disk.to_string()
     )
 }
 

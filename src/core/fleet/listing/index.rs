@@ -218,6 +218,7 @@ impl<'a> InventoryIndex<'a> {
         // A disk that comes from a snapshot may have its guests already.
         disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
         disk.is_consistent_but_newest = inventory.consistent_but_newest.contains(name);
+        disk.is_unwatched = inventory.unwatched.contains(name);
         disk.has_outdated_data = inventory.with_outdated_data.contains(name);
         for dead in &inventory.dead_hosts {
             if dead.disks.contains_key(name) {

@@ -54,6 +54,8 @@ pub struct DiskOnHost<'a> {
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
     pub is_consistent_but_newest: bool,
+    /// It is UpToDate, but an absent host may have gone on while this one was off.
+    pub is_unwatched: bool,
     /// Another replica has gone on from its data, which DRBD does not show.
     pub has_outdated_data: bool,
 }
@@ -71,6 +73,7 @@ impl<'a> DiskOnHost<'a> {
             resync_still_for: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,
+            is_unwatched: false,
             has_outdated_data: false,
             is_disconnected_for_migration: false,
             sharing: DiskSharing::Exclusive,

@@ -43,8 +43,8 @@ pub struct Orphan {
     /// DRBD's state of the disk on `start_on` whose data may be oldest. `None`: all have the
     /// newest data, or there is no such host.
     ///
-    /// UpToDate here means that the disk seems to be the newest, but is StandAlone, so that another
-    /// host may have gone on without it.
+    /// UpToDate here means that the disk seems to be the newest, but another host may have gone on
+    /// without it unnoticed.
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub maybe_old_disk_state: Option<Disk>,
 }
@@ -228,7 +228,7 @@ fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
     }
     // A Consistent disk counts as UpToDate if no absent host has newer data.
     if disk.replica.is_up_to_date() || disk.is_consistent_but_newest {
-        return disk.is_suspect_as_standalone().then_some(Disk::UpToDate);
+        return disk.is_suspect().then_some(Disk::UpToDate);
     }
     let volumes = &disk.replica.volumes;
     let stale_volume = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
@@ -236,6 +236,11 @@ fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
 }
 
 impl DiskOnHost<'_> {
+    /// Whether the data may be old even if DRBD calls it UpToDate.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.is_unwatched || self.is_suspect_as_standalone()
+    }
+
     /// Whether the disk is StandAlone in such a way that its data may be old even if DRBD calls it
     /// UpToDate. Without fencing, DRBD does so however long another host has gone on without it.
     /// A StandAlone disk is not suspect in these cases:
@@ -244,7 +249,7 @@ impl DiskOnHost<'_> {
     /// * It is Primary, so this host is the one that has gone on.
     /// * A migration in flight has disconnected it, and only from third hosts.
     /// * It has fencing, and no writes of its own.
-    pub(crate) fn is_suspect_as_standalone(&self) -> bool {
+    fn is_suspect_as_standalone(&self) -> bool {
         let mut standalone = self.links.iter().filter(|it| it.is_standalone());
         !self.is_shared()
             && !self.is_primary()

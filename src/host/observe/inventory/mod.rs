@@ -90,6 +90,17 @@ pub(crate) fn take_inventory(
         .filter(|name| needs_metadata(name) && host_state.is_newest_despite_drbd(system, name))
         .cloned()
         .collect();
+    let mut unwatched = Vec::from_iter(
+        host_state
+            .drbd
+            .replicas
+            .iter()
+            .map(|it| it.resource.clone()),
+    );
+    unwatched.retain(|name| {
+        needs_metadata(name)
+            && cut_links::may_have_slept_through_writes(system, &host_state.drbd, name)
+    });
     let known = host_state.left_behind(system);
     let disks = host_state.drbd.disks(system, &host_state.host);
     let with_outdated_data = disks.with_old_data(known, needs_metadata);
@@ -172,6 +183,7 @@ pub(crate) fn take_inventory(
         dead_hosts,
         taken_over,
         consistent_but_newest,
+        unwatched,
         with_outdated_data,
         left_behind,
         guests_while_disconnected,
