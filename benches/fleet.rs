@@ -312,7 +312,8 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     };
     Inventory {
         left_behind: Default::default(),
-        listed_domus: None,
+        listed_domus: Default::default(),
+        unwatched: Vec::new(),
         lost_replicas: Default::default(),
         last_primaries: Default::default(),
         accepts_commands: false,

@@ -60,20 +60,24 @@ pub(crate) fn may_have_slept_through_writes(
     here: &DrbdState,
     name: &ResourceName,
 ) -> bool {
-    let is_alone =
-        |it: &Replica| it.role == Role::Secondary && it.is_up_to_date() && !it.has_connected_peer();
-    if !here.kernel_replica(name).is_some_and(is_alone) {
+    let is_idle =
+        |it: &Replica| it.role == Role::Secondary && it.is_up_to_date() && !it.peer_is_primary();
+    let mut absent = here.absent_links(name);
+    absent.retain(|link| !link.has_fencing);
+    if absent.is_empty()
+        || !here.kernel_replica(name).is_some_and(is_idle)
+        || !LAST_REPLICATED.known_entries(system).contains_key(name)
+    {
         return false;
     }
     let watched = WATCHED_PEERS.known_entries(system);
-    let is_unwatched = |link: &DrbdLink<'_>| {
-        let is_watched = |host| watched.iter().any(|it| it.is_about(name, host));
-        !link.has_fencing && !link.host().is_some_and(is_watched)
+    let is_accounted_for = |host: &HostName| {
+        watched.iter().any(|it| it.is_about(name, host))
+            || here.bitmap_uuids(system, name, host).is_some()
     };
-    let absent = here.absent_links(name);
-    absent.iter().any(is_unwatched)
-        && LAST_REPLICATED.known_entries(system).contains_key(name)
-        && here.absent_hosts_left_behind(system, name).len() < absent.len()
+    absent
+        .iter()
+        .any(|link| !link.host().is_some_and(is_accounted_for))
 }
 
 /// Whether the replica has every write, although DRBD calls it Outdated.

@@ -10,7 +10,7 @@ use crate::core::drbd::{Disk, DrbdVersion, Replica};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::migration::by_hand::recover_afterwards;
-use crate::core::replication::mismatch::ReplicaMismatch;
+use crate::core::replication::mismatch::{ReplicaMismatch, with_known_direction};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::words::advice::{Advice, Note};
@@ -34,8 +34,8 @@ use std::time::Duration;
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
-/// How long the timer waits for them. Its next run looks again.
-const LONGEST_RESYNC_OF_TIMER: Duration = Duration::from_secs(60);
+/// How long the timer and the daemon wait for them. They look again later.
+const LONGEST_UNATTENDED_RESYNC: Duration = Duration::from_secs(60);
 
 /// How often the same resync is tried. After a forced promotion, the first resync passes on the new
 /// data generation, but leaves blocks marked as out of sync. A second one clears them.
@@ -46,20 +46,10 @@ const ATTEMPTS: usize = 2;
 pub(crate) enum RepairScope {
     /// Only different data generations, which mostly takes no time.
     Generations,
-    /// Only blocks that one side alone has marked, which shows the direction. The wait is short.
-    MissedWrites,
+    /// Only what has a known direction, because nobody is there. The wait is short.
+    Unattended,
     /// Marked blocks too, which may be most of a disk.
     Everything,
-}
-
-impl RepairScope {
-    fn includes(self, mismatch: &ReplicaMismatch<'_>) -> bool {
-        match self {
-            RepairScope::Generations => mismatch.generations_differ(),
-            RepairScope::MissedWrites => mismatch.is_marked_only_on_source(),
-            RepairScope::Everything => true,
-        }
-    }
 }
 
 /// A resync that this command has begun.
@@ -121,12 +111,11 @@ pub(crate) fn resync_missed_writes(context: Context<'_>) {
         };
         let others = inspect_on_hosts(system, &snapshot, &snapshot.hosts_to_compare_with());
         let mismatches = Domu::from_snapshots(&snapshot, &others).mismatches();
-        let scope = RepairScope::MissedWrites;
         if mismatches
             .iter()
-            .any(|it| scope.includes(it) && it.is_repairable())
+            .any(ReplicaMismatch::is_marked_only_on_source)
         {
-            repair(context, &us, &domu, scope);
+            repair(context, &us, &domu, RepairScope::Unattended);
         }
     }
 }
@@ -202,7 +191,7 @@ fn try_repair(
     scope: RepairScope,
 ) -> CommandResult {
     let longest = match scope {
-        RepairScope::MissedWrites => LONGEST_RESYNC_OF_TIMER,
+        RepairScope::Unattended => LONGEST_UNATTENDED_RESYNC,
         _ => LONGEST_RESYNC,
     };
     let deadline = context.system.clock() + longest;
@@ -227,8 +216,14 @@ fn try_repair(
         let found = on_all_hosts.mismatches().into_iter();
         let mut mismatches =
             Vec::from_iter(found.map(|it| it.with_last_writer(writers.get(it.resource()))));
-        // Marked blocks that a resync of this command has left behind are repaired in any scope.
-        mismatches.retain(|it| scope.includes(it) || begun.contains(&Resync::of(it)));
+        match scope {
+            // Marked blocks that a resync of this command has left behind are repaired too.
+            RepairScope::Generations => {
+                mismatches.retain(|it| it.generations_differ() || begun.contains(&Resync::of(it)))
+            }
+            RepairScope::Unattended => mismatches = with_known_direction(&mismatches, &writers),
+            RepairScope::Everything => {}
+        }
         let Some(mismatch) = next_to_repair(&mismatches, &begun) else {
             // A resync may have rewritten what shows that a dead host has not been back.
             renew_absence_proofs(context.system, &here);

@@ -7,12 +7,10 @@
 //! The blocks that are marked on the disks of a waiting domU are resynced at the same occasion.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::storage::own_resources_of;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::declared::LAST_WRITERS;
 use crate::migration::recover;
 use crate::migration::replicas::{self, RepairScope};
 use crate::system::System;
@@ -86,15 +84,13 @@ impl PlannedRecoveries {
             context.system.log(&text);
         }
         for (domu, us) in &self.marked {
-            let exit = replicas::repair(quiet, us, domu, RepairScope::Everything);
-            let text = format!("{domu}: resync of the marked blocks: exit {}", exit.code());
-            context.system.log(&text);
+            // The round finds what has come of it.
+            replicas::repair(quiet, us, domu, RepairScope::Unattended);
         }
     }
 }
 
-/// The waiting domUs with marked blocks. Without a known last writer, only a person may choose the
-/// direction of their resync.
+/// The waiting domUs with marked blocks, each with this host.
 fn marked_domus(
     system: &dyn System,
     here: &HostState,
@@ -105,14 +101,7 @@ fn marked_domus(
         if let Ok(domu) = decisions.name(file).parse::<DomuName>()
             && replicas::has_marked_disk(system, here, &domu)
         {
-            let (_, disks) = here.find_config(system, &domu);
-            let writers = LAST_WRITERS.known_entries(system);
-            if own_resources_of(&disks)
-                .into_iter()
-                .all(|it| writers.contains_key(it))
-            {
-                found.push((domu, here.host.clone()));
-            }
+            found.push((domu, here.host.clone()));
         }
     }
     found

@@ -24,6 +24,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
+use std::collections::BTreeMap;
 
 /// A resource as one host shows it.
 #[derive(Debug, Clone, Copy)]
@@ -82,6 +83,32 @@ pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMi
         (!rests_on_another, !it.source.is_primary())
     });
     found
+}
+
+/// Those of these mismatches that may be repaired with nobody there to choose a side. They end
+/// before the first that is in doubt, because a later resync can clear the marks that decide it.
+pub(crate) fn with_known_direction<'a>(
+    mismatches: &[ReplicaMismatch<'a>],
+    last_writers: &BTreeMap<ResourceName, HostName>,
+) -> Vec<ReplicaMismatch<'a>> {
+    let is_known = |it: &ReplicaMismatch<'a>| {
+        let is_writer = |end: HostReplica<'_>| {
+            last_writers
+                .get(it.resource())
+                .is_some_and(|host| host.same_host(end.host))
+        };
+        let shows_target_behind = |other: &ReplicaMismatch<'a>| {
+            other.resource() == it.resource()
+                && other.target.host == it.target.host
+                && other.is_marked_only_on_source()
+        };
+        let is_shown = it.generations_differ()
+            || is_writer(it.source)
+            || mismatches.iter().any(shows_target_behind);
+        it.source.is_primary() || (is_shown && !is_writer(it.target))
+    };
+    let repairable = mismatches.iter().copied().filter(|it| it.is_repairable());
+    repairable.take_while(is_known).collect()
 }
 
 impl<'a> ReplicaMismatch<'a> {
