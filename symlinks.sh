@@ -13,6 +13,8 @@ EVACUATE=xen-drbd-evacuate
 UNITS="$INIT.service $EVACUATE.service xen-drbd-return.service xen-drbd-metrics.service xen-drbd-metrics.timer xen-drbd-sync.service xen-drbd-sync.timer"
 SCRIPT=/etc/xen/scripts/block-drbd
 SCRIPT_MARK="# block-drbd of xen-drbd."
+HELPER_PARAMETER=/sys/module/drbd/parameters/usermode_helper
+HELPER_MARK="# DRBD calls xen-drbd, which passes each event on to drbdadm."
 
 usage() {
 	cat <<END
@@ -24,6 +26,7 @@ Usage: [DESTDIR=DIR] [PREFIX=DIR] $0 install|uninstall [--from BINARY] [--share 
 
   replace-block-drbd  use our hotplug script for drbd: disks, and keep the old one
   restore-block-drbd  put the old one back
+  add-drbd-helper     have DRBD call xen-drbd, as install does
 
   --from BINARY  the executable to copy (default: $from)
   --share DIR    man pages and completion (default: $share;
@@ -84,10 +87,26 @@ each() {
 	"$1" "/etc/init.d/$INIT" link "$PREFIX/bin/$INIT"
 	for name in $UNITS; do "$1" "$units/$name" unit "$name"; done
 	"$1" "$evacuate" unit "$EVACUATE"
+	each_of_helper "$1"
 	# A plain file there is the package's, or the operator's own copy. Ours is a link, which the package can replace without a question.
 	if [ -L "$DESTDIR/etc/init.d/$EVACUATE" ] || [ ! -f "$DESTDIR/etc/init.d/$EVACUATE" ]; then
 		"$1" "/etc/init.d/$EVACUATE" link "$evacuate"
 	fi
+}
+
+each_of_helper() {
+	"$1" "$helper" link ../../bin/xen-drbd
+	if fits_the_module; then "$1" "$module_options" options_of_module; fi
+}
+
+# With a longer path, or one that is not one plain word, the module would not load.
+fits_the_module() {
+	case $helper in *[!A-Za-z0-9/._+-]*) return 1 ;; esac
+	[ ${#helper} -lt 80 ]
+}
+
+options_of_module() {
+	printf '%s\noptions drbd usermode_helper=%s\n' "$HELPER_MARK" "$helper"
 }
 
 # The same for the man pages and the completion. zsh looks elsewhere for what no package has brought.
@@ -111,7 +130,7 @@ unit() {
 # Whether a file is our executable, one of its units or init scripts, or a page made from its command lines.
 has_our_mark() {
 	[ -f "$1" ] && LC_ALL=C grep -qE -e '^# Provides: +xen-drbd-(auto|evacuate)$' -e '/xen-drbd-auto daemon --start$' \
-		-e '^Documentation=man:xen-(migrate|drbd-auto)\(8\)$' -e 'ade from .*command line.* Do not edit\.$' "$1"
+		-e '^Documentation=man:xen-(migrate|drbd-auto)\(8\)$' -e 'ade from .*command line.* Do not edit\.$' -e "^$HELPER_MARK\$" "$1"
 }
 
 # $1: a path. $2: link, where a link of ours is expected.
@@ -120,7 +139,7 @@ is_ours() {
 		[ ! -L "$1" ] && has_our_mark "$1"
 	elif [ -L "$1" ]; then
 		case $(readlink "$1") in
-		xen-drbd | "$PREFIX/bin/xen-drbd" | "$PREFIX/bin/$INIT" | "$units"/xen-drbd-* | "$evacuate") ;;
+		xen-drbd | ../../bin/xen-drbd | "$PREFIX/bin/xen-drbd" | "$PREFIX/bin/$INIT" | "$units"/xen-drbd-* | "$evacuate") ;;
 		*) return 1 ;;
 		esac
 	else
@@ -287,6 +306,38 @@ remove_script() {
 	fi
 }
 
+# A module that is loaded already has not read the options. A helper that the operator has chosen stays.
+activate_helper() {
+	[ -f "$DESTDIR$HELPER_PARAMETER" ] && fits_the_module || return 0
+	case $(cat -- "$DESTDIR$HELPER_PARAMETER") in
+	"$helper") ;;
+	/sbin/drbdadm | /usr/sbin/drbdadm | */xen-drbd/drbd-helper) set_helper "$helper" ;;
+	*) say "left as is $DESTDIR$HELPER_PARAMETER (DRBD does not call xen-drbd)" ;;
+	esac
+}
+
+deactivate_helper() {
+	if [ -f "$DESTDIR$HELPER_PARAMETER" ] && [ "$(cat -- "$DESTDIR$HELPER_PARAMETER")" = "$helper" ]; then
+		set_helper /sbin/drbdadm
+	fi
+}
+
+# The kernel would take a line end for a part of the path. In a container the file is read-only.
+set_helper() {
+	if printf %s "$1" >"$DESTDIR$HELPER_PARAMETER"; then say "set        $DESTDIR$HELPER_PARAMETER to $1"; fi
+}
+
+add_helper() {
+	case $executable in
+	*/bin/xen-drbd) ;;
+	*) refuse "$executable is not installed: run $executable install" ;;
+	esac
+	each_of_helper look
+	stop_if_refused
+	each_of_helper put
+	activate_helper
+}
+
 install_all() {
 	if ! has_our_mark "$from" || ! unit "$INIT.service" 2>/dev/null | grep -q ExecStart; then
 		complain "$from is not the executable xen-drbd: build it (cargo build --release), or say --from BINARY"
@@ -306,6 +357,7 @@ install_all() {
 	if [ -n "$news" ]; then put "${made#"$DESTDIR"}" note; fi
 	each put
 	each_page put
+	activate_helper
 	if [ -d "${script%/*}" ]; then add_script; fi
 	if [ -d "$DESTDIR/etc/xen" ]; then
 		mkdir -p -- "$DESTDIR$auto"
@@ -339,7 +391,7 @@ may_be_ours() {
 	*/..*) return 1 ;;
 	"$auto" | "$PREFIX/share" | "$PREFIX/share"/*) return 0 ;;
 	esac
-	for needed in "$PREFIX/bin" "$units" /etc/init.d; do
+	for needed in "$PREFIX/bin" "$units" /etc/init.d "${helper%/*}" "${module_options%/*}"; do
 		case $needed/ in "$1"/*) return 0 ;; esac
 	done
 	return 1
@@ -356,6 +408,7 @@ uninstall_all() {
 	look_at_note
 	stop_if_refused
 	remove_script
+	deactivate_helper
 	each remove
 	# One that is left is the package's, and so are the folder and what starts it at boot.
 	if is_there "$DESTDIR/etc/init.d/$INIT"; then packaged=yes; else packaged=; fi
@@ -420,7 +473,7 @@ share=$here/target/share
 verb=
 while [ $# -gt 0 ]; do
 	case $1 in
-	install | uninstall | status | replace-block-drbd | restore-block-drbd | add-block-drbd | remove-block-drbd)
+	install | uninstall | status | replace-block-drbd | restore-block-drbd | add-block-drbd | remove-block-drbd | add-drbd-helper | remove-drbd-helper)
 		[ -z "$verb" ] || misused "one verb at a time, not $verb and $1"
 		verb=$1
 		;;
@@ -464,10 +517,16 @@ made=$DESTDIR$PREFIX/bin/.xen-drbd.made
 script=$DESTDIR$SCRIPT
 old_script=$script.before-xen-drbd
 case $verb in
-*-block-drbd) executable=${from#"$DESTDIR"} ;;
+*-block-drbd | *-drbd-helper) executable=${from#"$DESTDIR"} ;;
 *) executable=$PREFIX/bin/xen-drbd ;;
 esac
 spare=${executable%/bin/*}/lib/xen-drbd/xen-drbd
+helper=${spare%/*}/drbd-helper
+# The name sorts first, so that an option of the operator's own comes later, and counts. A package's file must go when that is removed.
+case $helper in
+/usr/lib/*) module_options=/usr/lib/modprobe.d/00-xen-drbd.conf ;;
+*) module_options=/etc/modprobe.d/00-xen-drbd.conf ;;
+esac
 new=
 trap '[ -z "$new" ] || rm -f -- "$new"' EXIT
 trap 'exit 1' HUP INT TERM
@@ -479,6 +538,8 @@ replace-block-drbd) replace_script ;;
 restore-block-drbd) restore_script ;;
 add-block-drbd) add_script ;;
 remove-block-drbd) remove_script ;;
+add-drbd-helper) add_helper ;;
+remove-drbd-helper) deactivate_helper ;;
 status)
 	all=yes
 	each tell

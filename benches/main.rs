@@ -8,6 +8,7 @@ mod disk;
 mod dom0;
 mod failover;
 mod fleet;
+mod helper;
 mod link;
 mod migration;
 mod plan;
@@ -24,7 +25,7 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 12] = [
+const GROUPS: [(&str, Measure); 13] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
@@ -37,6 +38,7 @@ const GROUPS: [(&str, Measure); 12] = [
     ("disk", disk::rows),
     ("start", start::rows),
     ("daemon", daemon::rows),
+    ("helper", helper::rows),
 ];
 
 fn main() -> ExitCode {

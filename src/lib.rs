@@ -17,6 +17,7 @@ mod disk;
 pub mod drbd;
 mod failover;
 mod fleet;
+mod helper;
 pub mod host;
 pub mod hotplug;
 mod lifecycle;

@@ -10,6 +10,7 @@ use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::GlobalOptions;
 use crate::cli::drbd_handler::DrbdHandlerCli;
+use crate::cli::drbd_helper::{self, DrbdHelperCli};
 use crate::cli::resource_agent::FenceAgentCli;
 use crate::cli::resource_agent::HostsAgentCli;
 use crate::cli::resource_agent::ResourceAgentCli;
@@ -41,6 +42,7 @@ pub(super) enum Applet {
     HostsAgent(HostsAgentCli),
     FenceAgent(FenceAgentCli),
     DrbdHandler(DrbdHandlerCli),
+    DrbdHelper(DrbdHelperCli),
     BlockDrbd(BlockDrbdCli),
     SendStream(SendStreamCli),
 }
@@ -58,8 +60,8 @@ pub(super) struct AppletEntry {
 }
 
 /// All applets. The first three are commands, which `symlinks.sh` links in `bin`. The others are
-/// run by Xen and by Pacemaker.
-pub(super) const APPLETS: [AppletEntry; 7] = [
+/// run by Xen, DRBD and Pacemaker.
+pub(super) const APPLETS: [AppletEntry; 8] = [
     AppletEntry {
         name: "xen-migrate",
         about: "migrate a domU to its peer, and bring it back",
@@ -83,6 +85,11 @@ pub(super) const APPLETS: [AppletEntry; 7] = [
         name: "block-drbd",
         about: "attach drbd: disks (Xen's hotplug script)",
         read: |name, args, language| parse(name, args, language).map(Applet::BlockDrbd),
+    },
+    AppletEntry {
+        name: drbd_helper::NAME,
+        about: "guard the disks of domUs (DRBD's usermode_helper)",
+        read: |name, args, language| parse(name, args, language).map(Applet::DrbdHelper),
     },
     AppletEntry {
         name: "domu",
@@ -154,6 +161,7 @@ impl Applet {
             Applet::HostsAgent(cli) => &cli.everywhere,
             Applet::FenceAgent(cli) => &cli.everywhere,
             Applet::DrbdHandler(cli) => &cli.everywhere,
+            Applet::DrbdHelper(cli) => &cli.everywhere,
             Applet::BlockDrbd(cli) => &cli.everywhere,
             Applet::SendStream(cli) => &cli.everywhere,
         }
@@ -173,6 +181,7 @@ impl Applet {
             | Applet::HostsAgent(_)
             | Applet::FenceAgent(_)
             | Applet::DrbdHandler(_)
+            | Applet::DrbdHelper(_)
             | Applet::SendStream(_) => false,
             // Its error is for the person who has run `xl create`.
             Applet::BlockDrbd(_) => true,

@@ -46,7 +46,7 @@ const fn inverted<const N: usize>(mut bytes: [u8; N]) -> [u8; N] {
 }
 
 /// The commands that `symlinks.sh` carries out.
-pub(super) const VERBS: [&str; 6] = [
+pub(super) const VERBS: [&str; 8] = [
     "install",
     "uninstall",
     "replace-block-drbd",
@@ -54,6 +54,8 @@ pub(super) const VERBS: [&str; 6] = [
     // For the scripts of the Debian package:
     "add-block-drbd",
     "remove-block-drbd",
+    "add-drbd-helper",
+    "remove-drbd-helper",
 ];
 
 /// Replaces this process by `symlinks.sh`, and returns only if that fails. The script gets `name`

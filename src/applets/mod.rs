@@ -26,6 +26,7 @@ pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, find_applet};
 use crate::core::cluster::config::FENCE_AGENT;
+use crate::helper;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::hotplug;
@@ -40,7 +41,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// The names that `symlinks.sh` links in `bin`; a test compares the two lists. They are the first
-/// three applets. The others are only run by Xen and Pacemaker.
+/// three applets. The others are only run by Xen, DRBD and Pacemaker.
 pub const NAMES: [&str; 3] = [APPLETS[0].name, APPLETS[1].name, APPLETS[2].name];
 
 /// Runs a command line on the real system.
@@ -218,6 +219,7 @@ fn run_applet(
             Ok(pacemaker::fence_agent::run(context, cli.action.as_deref())),
         ),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
+        Applet::DrbdHelper(cli) => ("xen-drbd", helper::run(context, cli)),
     };
     result.unwrap_or_else(|failure| {
         console.print_message(To::Err, &msg!("{}: {}", name, failure.text()));

@@ -5,6 +5,7 @@ pub mod block_drbd;
 pub(crate) mod common;
 pub mod disk;
 pub(crate) mod drbd_handler;
+pub(crate) mod drbd_helper;
 pub(crate) mod lifecycle;
 pub(crate) mod migrate;
 pub mod power;

@@ -134,6 +134,19 @@ pub fn replicas(
     Ok(proc_drbd::replicas(&minors, configured))
 }
 
+/// The replica that the kernel names for its helper, without drbd.conf: by its resource, or as
+/// `minor-N` on DRBD 8. `None` if it cannot be read.
+pub(crate) fn replica_of(system: &dyn System, operand: &str) -> Option<Replica> {
+    let minor = operand
+        .strip_prefix("minor-")
+        .and_then(|it| it.parse().ok());
+    let scope = if minor.is_some() { "all" } else { operand };
+    let replicas = replicas_by_events(system, &["events2", "--now", "--statistics", scope]);
+    let has_minor = |it: &Replica| it.volumes.iter().any(|volume| volume.minor == minor);
+    let mut replicas = replicas.ok()?.into_iter();
+    replicas.find(|it| it.resource.as_str() == operand || (minor.is_some() && has_minor(it)))
+}
+
 /// Reads the replicas from `drbdsetup events2 --now` (9, and 8.4.6 and later).
 fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
     let call = query(words);
@@ -360,31 +373,31 @@ pub(crate) fn resume_io(
     Ok(())
 }
 
-/// Marks the disk here as Outdated: it cannot become Primary before a resync. DRBD refuses this on
+/// Marks these disks as Outdated: they cannot become Primary before a resync. DRBD refuses this on
 /// a Primary and while connected.
 pub fn outdate(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    configured: &ResourceConfig,
+    resources: &[&ResourceConfig],
 ) -> Result<(), DrbdCommandError> {
-    if version != Some(DrbdVersion::V9) {
-        let by_file = run_drbdadm(
-            system,
-            &["outdate", configured.resource.as_str()],
-            CHANGE_TIMEOUT,
-        );
-        // A typo in drbd.conf must not keep the peer's guest frozen.
-        if by_file.is_ok() || version != Some(DrbdVersion::V84) {
-            return by_file;
+    let mut calls = Vec::new();
+    for configured in resources {
+        if version == Some(DrbdVersion::V83) {
+            calls.push(argv::change(
+                &["outdate", configured.resource.as_str()],
+                CHANGE_TIMEOUT,
+            ));
+            continue;
+        }
+        // drbdadm would read drbd.conf each time, and that of 9 gives drbdsetup one word too many.
+        for volume in &configured.volumes {
+            let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
+            calls.push(call.with_time_limit(CHANGE_TIMEOUT).marked_as_change());
         }
     }
-    // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
-    for volume in &configured.volumes {
-        let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
-        run(
-            system,
-            &call.with_time_limit(CHANGE_TIMEOUT).marked_as_change(),
-        )?;
+    for (call, output) in calls.iter().zip(system.run_all(&calls, 8)) {
+        let output = output.map_err(|error| DrbdCommandError::from_call_error(&error))?;
+        command_error::check_output(call, &output)?;
     }
     Ok(())
 }

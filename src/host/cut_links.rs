@@ -6,6 +6,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{OutdateKind, OutdateRequest, may_go_on_alone, needs_outdating};
 use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::inventory::Inventory;
+use crate::core::replication::lone_writes::consent_path;
 use crate::core::replication::mismatch::{HostReplica, has_gone_on_alone};
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
@@ -18,12 +19,16 @@ use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::declared::WATCHED_PEERS;
 use crate::host::store::record::{IfFull, Record, Rules};
 use crate::host::store::resyncs;
+use crate::host::store::{filled_peers, refused_resyncs};
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::Duration;
+
+/// So many fit into a request, with names of up to 55 characters.
+const RESOURCES_IN_A_REQUEST: usize = 40;
 
 /// A bid is an empty file, which even a full disk may take. The second place is for when it does not.
 fn bid_paths(name: &ResourceName) -> [String; 2] {
@@ -138,7 +143,11 @@ pub(crate) fn answer(
     };
     let before = read();
     let due = judge(&before)?;
-    let disks = before.disks(system, us);
+    let metadata = before.metadata_of(&names);
+    let disks = Disks {
+        metadata: &metadata,
+        ..before.disks(system, us)
+    };
     if !UNWRITTEN.known_entries(system).is_empty() {
         UNWRITTEN.update(system, |all| all.retain(|it| !names.contains(&it.resource)))?;
     }
@@ -150,8 +159,8 @@ pub(crate) fn answer(
         return Ok(());
     }
     let noted = disks.note_outdated(request);
+    drbd::outdate(system, before.major_version, &Vec::from_iter(&due))?;
     for file in &due {
-        drbd::outdate(system, before.major_version, file)?;
         system.log(&format!(
             "{}: outdated, {asker} goes on alone",
             file.resource
@@ -206,7 +215,7 @@ pub(crate) fn outdate_for_claim(
             replicas.contains(&(name.clone(), host.clone())) && here.is_cut_off_from(name, host)
         });
         if !generations.is_empty() {
-            ask(system, us, host, generations, kind)?;
+            ask(&RemoteHost::new(system, us, host), generations, kind)?;
         }
     }
     Ok(())
@@ -228,19 +237,24 @@ pub(crate) fn tell_of_rollback(
         let is_idle = ours.replica.role == Role::Secondary && !ours.replica.peer_is_primary();
         if is_idle && ours.replica.may_be_newest() && ours.kib_written_without(host) == Some(0) {
             let generations = here.generations(system, slice::from_ref(name));
-            system.log_error(ask(system, us, host, generations, OutdateKind::Unwritten));
+            system.log_error(ask(
+                &RemoteHost::new(system, us, host),
+                generations,
+                OutdateKind::Unwritten,
+            ));
         }
     }
 }
 
-/// For the timer: outdates the replicas that have missed writes, on a host that has just answered.
+/// Outdates the replicas that have missed writes, on a host that has just answered. Returns those
+/// that still look current there, and may be outdated a little later.
 pub(crate) fn outdate_older_replicas(
     system: &dyn System,
-    us: &HostName,
+    peer: &RemoteHost<'_>,
     here: &DrbdState,
     there: &Inventory,
-) {
-    let mut names = Vec::new();
+) -> Vec<ResourceName> {
+    let (mut open, mut due) = (Vec::new(), Vec::new());
     for theirs in &there.replicas {
         let name = &theirs.resource;
         // While the writes wait here, the other hosts may be the ones to go on.
@@ -249,23 +263,27 @@ pub(crate) fn outdate_older_replicas(
         });
         let looks_current = theirs.role == Role::Secondary && needs_outdating(theirs);
         if may_go_on && looks_current && here.is_cut_off_from(name, &there.host) {
-            names.push(name.clone());
+            open.push(name.clone());
+            // It has yet to notice the loss.
+            if !theirs.peer_is_primary() {
+                due.push(name.clone());
+            }
         }
     }
-    for (name, generation) in here.generations(system, &names) {
-        // A request fails as a whole, so each resource gets its own.
-        if !generation.bitmap_uuids.is_empty()
-            && let Err(why) = ask(
-                system,
-                us,
-                &there.host,
-                [(name, generation)].into(),
-                OutdateKind::Older,
-            )
-        {
-            system.log(&why.english());
+    let mut generations = Vec::from_iter(here.generations(system, &due));
+    generations.retain(|(_, it)| !it.bitmap_uuids.is_empty());
+    // A request fails as a whole, so after a failure each resource gets its own.
+    let mut batches = Vec::from_iter(generations.chunks(RESOURCES_IN_A_REQUEST));
+    while let Some(batch) = batches.pop() {
+        match ask(peer, batch.iter().cloned().collect(), OutdateKind::Older) {
+            Err(_) if batch.len() > 1 => batches.extend(batch.chunks(1)),
+            asked => {
+                open.retain(|name| batch.iter().all(|(it, _)| it != name));
+                system.log_error(asked);
+            }
         }
     }
+    open
 }
 
 /// For the timer: outdates the replicas here without which a host that has just answered runs its
@@ -302,7 +320,7 @@ pub(crate) fn outdate_own_replicas(
             .configured_resource(name)
             .filter(|_| is_behind(&now, theirs))
         {
-            drbd::outdate(system, now.major_version, file)?;
+            drbd::outdate(system, now.major_version, &[file])?;
             system.log(&format!("{name}: outdated, {} goes on alone", there.host));
         }
     }
@@ -310,14 +328,11 @@ pub(crate) fn outdate_own_replicas(
 }
 
 fn ask(
-    system: &dyn System,
-    us: &HostName,
-    host: &HostName,
+    peer: &RemoteHost<'_>,
     generations: BTreeMap<ResourceName, DataGeneration>,
     kind: OutdateKind,
 ) -> Result<(), Message> {
-    let request = OutdateRequest { generations, kind };
-    let answer = RemoteHost::new(system, us, host).outdate_by_generation(request);
+    let answer = peer.outdate_by_generation(OutdateRequest { generations, kind });
     answer.map_err(|why| msg!("cannot outdate the other replicas: {}", why.message()))
 }
 
@@ -325,6 +340,7 @@ fn ask(
 /// ends the bids for connected ones.
 pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     resyncs::note_progress(system, &here.replicas);
+    refused_resyncs::forget_settled(system, &here.replicas);
     let now = Moment::from(system.now());
     let mut all = LAST_REPLICATED.known_entries(system);
     all.retain(|name, _| !here.read_errors.is_empty() || here.configured_resource(name).is_some());
@@ -333,6 +349,11 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
         if replica.is_up_to_date() && links.any(|link| link.is_up_to_date()) {
             all.insert(replica.resource.clone(), now);
         }
+        // A consent to a discard that has not happened must not cover later writes.
+        let consent = consent_path(&replica.resource);
+        if replica.role == Role::Primary && exists(system, &consent) {
+            system.log_error(delete(system, &consent));
+        }
         for bid in bid_paths(&replica.resource) {
             if replica.is_connected() && exists(system, &bid) {
                 let _ = delete(system, &bid);
@@ -340,4 +361,8 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
         }
     }
     let _ = LAST_REPLICATED.update(system, |saved| *saved = all);
+    let is_in_use = |it: &Replica| it.role == Role::Primary || it.peer_is_primary();
+    filled_peers::forget(system, |it| {
+        here.kernel_replica(&it.resource).is_some_and(is_in_use)
+    });
 }

@@ -1,11 +1,11 @@
-//! Prepares the other replicas for a demotion. DRBD 9 can lose writes when no Primary is left.
+//! Prepares the other replicas for a demotion. DRBD 9 forgets the writes that a connected one has
+//! missed when no Primary is left.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::message::Message;
 use crate::drbd::{PeerConnection, loaded_version};
-use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::system::System;
@@ -15,8 +15,6 @@ pub(crate) fn before_demotion<'a>(
     system: &dyn System,
     replicas: impl IntoIterator<Item = (&'a Replica, &'a ResourceConfig)>,
 ) {
-    let replicas = Vec::from_iter(replicas);
-    lone_writes::warn_hosts_at_risk(system, &replicas);
     for (replica, configured) in replicas {
         for peer in peers_passed_over(replica) {
             let (name, host) = (&replica.resource, &peer.name);

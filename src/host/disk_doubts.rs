@@ -21,6 +21,7 @@ use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::declared::{FORMER_REPLICAS, LAST_WRITERS};
+use crate::host::store::filled_peers;
 use crate::host::store::{dead_hosts, domu_notes, growing_disks, remembered_fleet};
 use crate::msg;
 use crate::system::System;
@@ -75,6 +76,23 @@ pub(crate) fn old_data_doubt(
         Err(why) => Message::plain(why.to_string()),
     };
     Some(DiskDoubt::UnreadGeneration { why })
+}
+
+/// The doubts about the peers that DRBD has filled from here, and that are not among the `answers`.
+pub(crate) fn filled_peers(
+    system: &dyn System,
+    names: &[&ResourceName],
+    answers: &[DomuSnapshot],
+) -> Vec<DiskDoubt> {
+    let mut notes = filled_peers::read(system);
+    notes.retain(|note| {
+        names.contains(&&note.resource) && !answers.iter().any(|it| it.host.same_host(&note.host))
+    });
+    Vec::from_iter(
+        notes
+            .into_iter()
+            .map(|it| DiskDoubt::FilledPeer(it.resource, it.host)),
+    )
 }
 
 /// The doubt if a standby has a later config from this host than this host knows of.

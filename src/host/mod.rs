@@ -15,7 +15,6 @@ pub(crate) mod demotion;
 pub(crate) mod disk_doubts;
 pub(crate) mod left_behind;
 pub(crate) mod local_disks;
-pub(crate) mod lone_writes;
 pub(crate) mod observe;
 pub(crate) mod old_copies;
 pub(crate) mod peers;

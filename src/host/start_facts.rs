@@ -165,6 +165,13 @@ impl<'a> WantedStart<'a> {
             for name in &resources {
                 doubts.extend(disk_doubts::old_data_doubt(disks, &record, domu, name));
             }
+            if answers.were_asked {
+                doubts.extend(disk_doubts::filled_peers(
+                    system,
+                    &resources,
+                    &answers.snapshots,
+                ));
+            }
             doubts.extend(DiskDoubt::by_lost_notes(answers.snapshots.iter()));
             doubts.extend(disk_doubts::newer_config(
                 system,

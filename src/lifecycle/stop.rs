@@ -6,12 +6,11 @@
 
 use crate::cli::lifecycle::StopArgs;
 use crate::core::drbd::Role;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location};
+use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
-use crate::core::replication::lone_writes::{describe_risk, peers_to_leave, unseen_host_at_risk};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::{DiskKind, why_unmanaged};
@@ -24,7 +23,6 @@ use crate::core::words::names::{DomuName, HostName};
 use crate::core::words::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
 use crate::host::context::Context;
-use crate::host::lone_writes;
 use crate::host::observe::inspect::host_state;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
@@ -54,7 +52,6 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         return Err(Failure::with_subject(Exit::Refused, name, note));
     }
     check_may_stop(&domu)?;
-    check_no_writes_get_lost(context, &fleet, &domu)?;
     migration::fail_if_cancelled(context)?;
 
     // For a domU that runs nowhere, this host stands in as the runner.
@@ -126,45 +123,6 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         }
     }
     Ok(Exit::Done)
-}
-
-/// Refuses if DRBD would overwrite writes after the shutdown, and their host does not protect them,
-/// because it is unreachable.
-fn check_no_writes_get_lost(
-    context: Context<'_>,
-    fleet: &Fleet,
-    domu: &Domu<'_>,
-) -> Result<(), Failure> {
-    let ends = Vec::from_iter(domu.hosts.iter().filter_map(|on| on.snapshot));
-    for on in &domu.hosts {
-        for resource in on.snapshot.iter().flat_map(|it| &it.replicas) {
-            let (replica, name) = (&resource.replica, &resource.replica.resource);
-            let refusal = |host: &HostName| {
-                let (why, disconnect) = describe_risk(host, name);
-                refused(domu, why, disconnect)
-            };
-            if let Some(host) = unseen_host_at_risk(resource, &ends, |it| fleet.has_answered(it)) {
-                return Err(refusal(&host));
-            }
-            let generation = replica.data_generation.as_ref();
-            let has_gone_on = generation.is_none_or(|it| !it.bitmap_uuids.is_empty());
-            if peers_to_leave(replica, &resource.configured, None, |_| has_gone_on).is_empty() {
-                continue;
-            }
-            let names = std::slice::from_ref(name);
-            let is_protected = if *on.host == fleet.here.host {
-                let primary = domu.current_host().unwrap_or(on).host;
-                lone_writes::answer(context.system, primary, names).is_ok()
-            } else {
-                let peer = peer(context, fleet, on.host);
-                peer.protect_lone_writes(names).is_ok()
-            };
-            if !is_protected {
-                return Err(refusal(on.host));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Why `start` would be refused or fail on this host, now that the domU is down.

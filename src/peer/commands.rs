@@ -17,7 +17,6 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use crate::system::Console;
-use std::time::Duration;
 
 // The short requests.
 impl RemoteHost<'_> {
@@ -104,19 +103,6 @@ impl RemoteHost<'_> {
             Answer::Data(DataState::Outdated) => Ok(()),
             other => Err(self.unexpected(&other)),
         }
-    }
-
-    /// Has the peer disconnect those replicas whose writes a demotion here would destroy. It is
-    /// tried once and briefly, because Xen gives a hotplug script only 40 seconds.
-    pub(crate) fn protect_lone_writes(&self, names: &[ResourceName]) -> Result<(), PeerError> {
-        for (call, _) in self.calls_for(names, RequestKind::ProtectLoneWrites) {
-            let call = call.with_time_limit(Duration::from_secs(15));
-            match self.read_answer(self.system.run(&call))? {
-                Answer::Ended(0) => {}
-                other => return Err(self.unexpected(&other)),
-            }
-        }
-        Ok(())
     }
 
     /// Tells the peer that its replica was replaced. Returns whether it still has the resource.

@@ -10,8 +10,13 @@ use serde_json::Value;
 
 const SAMPLES: &str = include_str!("../../tests/released/0.9.0/wire.txt");
 
-/// 0.9.0 sends these only for the releases before it.
-const DROPPED_KEYS: [&str; 3] = ["release", "idle_bridges", "is_in_maintenance"];
+/// 0.9.0 sends the first three only for the releases before it, and does without the last.
+const DROPPED_KEYS: [&str; 4] = [
+    "release",
+    "idle_bridges",
+    "is_in_maintenance",
+    "has_no_helper",
+];
 
 fn samples(kind: &str) -> Vec<&'static str> {
     let of_kind = |line: &'static str| line.strip_prefix(kind)?.strip_prefix(' ');

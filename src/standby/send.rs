@@ -30,7 +30,6 @@ use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, own_notes};
-use crate::host::lone_writes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -123,7 +122,6 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     peers::roles::note(system, &host_state);
     own_notes::note_forks_of_running_domus(system, &host_state);
     if *cause == SyncCause::Timer {
-        lone_writes::protect_all(system, &host_state.drbd);
         cut_links::note_connections(system, &host_state.drbd);
         let drbd = &host_state.drbd;
         let disks = Disks {
@@ -166,14 +164,14 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
     let told = answers.iter().map(|it| (&it.host, it.left_behind.clone()));
     drbd.disks(system, &before.host).learn(told);
     for there in &answers {
-        cut_links::outdate_older_replicas(system, &before.host, &drbd, there);
+        let peer = RemoteHost::new(system, &before.host, &there.host);
+        cut_links::outdate_older_replicas(system, &peer, &drbd, there);
         system.log_error(cut_links::outdate_own_replicas(
             system,
             &before.host,
             &drbd,
             there,
         ));
-        lone_writes::protect_from(system, &drbd, there);
     }
     let _lock = domu_lists::lock_own(system)?;
     // A command has seen more meanwhile. Its list goes there with the next run.

@@ -69,6 +69,11 @@ pub trait System {
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
     fn run(&self, call: &Call) -> Result<Output, CallError>;
 
+    /// Replaces this process by a program. A simulated system runs it, and returns its exit code.
+    fn hand_over(&self, call: &Call) -> Result<i32, CallError> {
+        Ok(self.run(call)?.code().unwrap_or(1))
+    }
+
     /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs.
     /// This is for a process that would itself be killed if it answered too late.
     fn set_program_deadline(&self, deadline: Duration) {

@@ -218,6 +218,14 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
     Ok(command)
 }
 
+/// Replaces this process by the program, and returns only if that fails.
+pub(crate) fn exec(real: &RealSystem, call: &Call) -> CallError {
+    match command(real, call) {
+        Ok(mut command) => not_started(call, &command.exec()),
+        Err(why) => why,
+    }
+}
+
 /// Starts a program, which inherits the locks that `call` needs. If they cannot be handed over,
 /// it is not started.
 pub(crate) fn spawn(

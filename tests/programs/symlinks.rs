@@ -169,10 +169,51 @@ fn a_second_time_nothing_is_left_to_do() {
     );
     assert_eq!(
         said.matches("already so").count(),
-        4 + UNITS.len() + NAMES.len(),
+        6 + UNITS.len() + NAMES.len(),
         "{said}"
     );
     assert_eq!(dest.all(), before);
+}
+
+#[test]
+fn drbd_calls_our_helper_from_the_installation_to_the_removal() {
+    let helper = "/usr/local/lib/xen-drbd/drbd-helper";
+    for (before, installed) in [("/sbin/drbdadm", helper), ("/root/own", "/root/own")] {
+        let dest = DestDir::new();
+        let parameter = dest.dir.join("sys/module/drbd/parameters/usermode_helper");
+        fs::create_dir_all(parameter.parent().unwrap()).unwrap();
+        fs::write(&parameter, before).unwrap();
+        let options = dest.dir.join("etc/modprobe.d/00-xen-drbd.conf");
+
+        dest.run("install", 0);
+        assert_eq!(fs::read_to_string(&parameter).unwrap(), installed);
+        let line = format!("\noptions drbd usermode_helper={helper}\n");
+        assert!(fs::read_to_string(&options).unwrap().ends_with(&line));
+
+        dest.run("uninstall", 0);
+        assert_eq!(fs::read_to_string(&parameter).unwrap(), before);
+        assert!(!options.exists());
+    }
+}
+
+#[test]
+fn the_helper_passes_each_event_on_and_returns_its_answer() {
+    let dest = DestDir::new();
+    dest.run("install", 0);
+    let drbdadm = dest.bin("drbdadm");
+    fs::write(&drbdadm, "#!/bin/sh\necho \"$* $DRBD_VOLUME\"\nexit 7\n").unwrap();
+    fs::set_permissions(&drbdadm, fs::Permissions::from_mode(0o755)).unwrap();
+    for event in ["before-resync-target", "an-event-of-a-later-drbd"] {
+        let output = Command::new(dest.dir.join("usr/local/lib/xen-drbd/drbd-helper"))
+            .args([event, "minor-3"])
+            .env("XEN_DRBD_ROOT", &dest.dir)
+            .env("PATH", drbdadm.parent().unwrap())
+            .env("DRBD_VOLUME", "1")
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(7));
+        assert_eq!(output.stdout, format!("{event} minor-3 1\n").as_bytes());
+    }
 }
 
 #[test]

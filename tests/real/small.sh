@@ -63,3 +63,13 @@ writes_are_on() { # host…
 		why=$(ledger "$domu" holds "$(disk_file "$host" "$resources")") || fail "LOST: $domu on dom0-$host: $why"
 	done
 }
+
+# The operator has accepted the data with which it has just come up on this Dom0, without the later writes of a dead one.
+gives_up_writes_that_lack_on() { # host
+	local lines
+	lines=$(awk -v host="$1" -v domu="$domu" '$2 != domu { next }
+		$3 == "up" { if ($1 == host) for (n in beats) if (n + 0 > $4) lost[n] = beats[n]; delete beats }
+		$3 == "beat" { beats[$4] = $1 " " $2 " given-up " $4 " " $5 }
+		END { for (n in lost) print lost[n] }' "$JOURNAL")
+	[ -z "$lines" ] || echo "$lines" >>"$JOURNAL"
+}

@@ -9,6 +9,14 @@ from_the_package() {
 		sed -i /migrate2/d /root/.ssh/authorized_keys && cp /root/corosync.conf.debian /etc/corosync/corosync.conf'
 }
 
+# The same without a cluster. The keys stay.
+from_the_package_with_keys() {
+	local host
+	for host in $REAL_HOSTS; do dom0 "$host" 'cat >/root/xen-drbd.deb' <"$CACHE/debs/now/xen-drbd.deb" || fail "dom0-$host does not take the package"; done
+	everywhere 'sh /root/checkout/symlinks.sh uninstall && dpkg -i /root/xen-drbd.deb && xen-drbd replace-block-drbd'
+	for host in $REAL_HOSTS; do keys_name "$host" /usr; done
+}
+
 everywhere() { # command
 	local host
 	together "$(living)" 0 "$1"

@@ -13,7 +13,7 @@ const LONGER: [(&str, &str); 0] = [];
 /// below it. Those on one line may import each other in one direction.
 const LAYERS: [&[&str]; 13] = [
     &["applets"],
-    &["pacemaker"],
+    &["pacemaker", "helper"],
     &[
         "batch",
         "disk",

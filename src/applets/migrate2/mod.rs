@@ -39,7 +39,6 @@ use crate::fleet;
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::cut_links;
-use crate::host::lone_writes;
 use crate::host::observe::{details, hostname, inspect};
 use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
@@ -245,10 +244,8 @@ fn answer(
             cut_links::answer(system, &hostname::host(system)?, peer, &request)?;
             Answer::Data(DataState::Outdated)
         }
-        (RequestKind::ProtectLoneWrites(names), Some(peer)) => {
-            lone_writes::answer(system, peer, &names)?;
-            Answer::Ended(0)
-        }
+        // A peer asks before it demotes a disk. DRBD's helper protects the replicas here at all times.
+        (RequestKind::ProtectLoneWrites(_), Some(_)) => Answer::Ended(0),
         (RequestKind::Moved(news), Some(peer)) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)
         }

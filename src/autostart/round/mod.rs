@@ -3,7 +3,7 @@
 //!
 //! The boot state is the file with all decisions since the boot. [`run`] takes these steps:
 //!
-//! 1. Inspect this host, protect its [`lone_writes`], attach its [`late_disks`], and read the
+//! 1. Inspect this host,  attach its [`late_disks`], and read the
 //!    configs. If the host or the configs cannot be read, the domUs wait ([`unreadable`]).
 //! 2. Keep the declarations of dead hosts valid after a resync ([`Round::renew_absence_proofs`]).
 //! 3. Decide about each domU. For one that may start, claim its disks and create it ([`configs`]).
@@ -23,7 +23,6 @@ use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::fleet::survivors;
 use crate::host::context::Context;
-use crate::host::lone_writes;
 use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
 use crate::host::placement;
 use crate::host::store::autostart_files;
@@ -104,7 +103,6 @@ pub(crate) fn run(
             return Ok(round);
         }
     };
-    lone_writes::protect_all(system, &host_state.drbd);
     if late_disks::attach(system, &host_state.drbd, &mut round.boot_state) {
         host_state.drbd = host_state.drbd.with_current_replicas(system);
     }

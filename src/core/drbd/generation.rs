@@ -53,11 +53,6 @@ impl DataGeneration {
         self.descends_from(other) && !other.descends_from(self)
     }
 
-    /// Whether the two differ, and neither has continued from the other.
-    pub(crate) fn has_forked_from(&self, other: &DataGeneration) -> bool {
-        !self.descends_from(other) && !other.descends_from(self)
-    }
-
     /// Whether the two have a generation in common. Only then does a bitmap tell how they differ.
     /// New metadata has no data to compare.
     pub(crate) fn is_related_to(&self, other: &DataGeneration) -> bool {

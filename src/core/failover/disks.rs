@@ -136,25 +136,11 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
         warnings.extend(async_protocol_warning(disk));
     }
     let mut disconnected = disks.filter(|disk| !is_connected_to_all(disk));
-    warnings.extend(quorum_warning(disconnected.clone()));
     // If the data here is not known to be the newest, the dead host may have gone on alone.
     if disconnected.any(|disk| !is_newest(disk, local)) {
         warnings.push(dead_host_went_on_warning());
     }
     warnings
-}
-
-/// The warning for disks with a quorum, if there are any. DRBD ends their split brain by itself, in
-/// favour of the side that has the quorum.
-pub(crate) fn quorum_warning<'a>(
-    mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
-) -> Option<Message> {
-    if !disks.any(|disk| disk.configured.is_some_and(|configured| configured.quorum)) {
-        return None;
-    }
-    Some(msg!(
-        "WARNING: with a quorum, DRBD overwrites the dead host's disks unasked\nwhen it is back. To keep its data, copy them there before DRBD connects."
-    ))
 }
 
 /// The warning for the case that this host was down or cut off first, and the one that is now dead

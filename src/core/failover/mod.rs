@@ -27,7 +27,7 @@ pub(crate) use dead_hosts::{check_host_is_down, witness_doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
 pub(crate) use disks::{
-    async_protocol_warning, dead_host_went_on_warning, quorum_warning, unasked_tiebreaker_warnings,
+    async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
 };
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub use local_domains::LocalDomains;

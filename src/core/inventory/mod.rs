@@ -323,9 +323,9 @@ pub struct Health {
     /// DRBD's `disable_sendpage`; `None`: the module has no such parameter, or it could not be
     /// read.
     pub disable_sendpage: Option<bool>,
-    /// DRBD's module has `usermode_helper=disabled`, so it calls no handlers.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_no_helper: bool,
+    /// What DRBD's module calls in place of our `usermode_helper`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign_helper: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nested_groups: Vec<NestedGroup>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

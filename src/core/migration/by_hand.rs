@@ -112,7 +112,9 @@ fn advice_if_discard_is_unsafe(
     for name in resources {
         let source = LinkEnd::of(here, name, &there.host);
         let target = LinkEnd::of(there, name, &here.host);
-        for (loser, keeper) in [(&source, &target), (&target, &source)] {
+        // The source has no guest any more, and may be demoted before the advice is followed.
+        let demoted = source.clone().demoted();
+        for (loser, keeper) in [(&source, &target), (&target, &source), (&target, &demoted)] {
             if let Err(refusal) = may_connect(loser, keeper, ConnectIntent::GiveUpChanges) {
                 return Some(refusal.advice_to_remove_policies());
             }

@@ -1,107 +1,168 @@
-//! Writes that only one replica has, and that DRBD 9 would overwrite without asking.
+//! When a replica refuses to be overwritten. DRBD ends a split brain by itself in two ways:
 //!
-//! Say that alpha has written alone and died, beta has taken over, and gamma follows beta. When
-//! alpha returns, DRBD refuses its link to beta as a split brain. But it ignores the same split
-//! brain with a Primary's neighbor, so alpha connects to gamma and becomes Outdated. As soon as
-//! gamma has no Primary any more, it overwrites alpha, whatever `after-sb` says
-//! (`drbd_receiver.c`, `resolve_splitbrain_from_disk_states`).
+//! * When two replicas connect, it overwrites the side without a quorum, or the side that an
+//!   `after-sb` policy chooses. It calls the handler `initial-split-brain` first.
+//! * DRBD 9 ignores a split brain with a Primary's neighbor, and connects the two. As soon as that
+//!   neighbor has no Primary any more, it overwrites the other (`drbd_receiver.c`,
+//!   `resolve_splitbrain_from_disk_states`). Only `before-resync-target` tells of that.
 //!
-//! Only alpha can see that coming. To gamma, it looks like a replica that is merely behind.
+//! A Primary begins a generation only with a quorum. So the writes of a crashed one, which were
+//! never confirmed, make no split brain.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
-use crate::msg;
+use crate::core::drbd::policies::AFTER_SB;
+use crate::core::drbd::{Disk, Peer, Replica, Replication, ResourceConfig, Role};
+use crate::core::snapshot::ResourceSnapshot;
+use crate::core::words::names::ResourceName;
 
-/// With a quorum, DRBD ends every split brain by itself, and the operator has chosen that.
-pub(crate) fn is_guarded(configured: &ResourceConfig) -> bool {
+/// While this file exists, the operator has given up the writes of the replica on its host. Root's
+/// own login can make it, and no migration key.
+pub(crate) fn consent_path(name: &ResourceName) -> String {
+    format!("/run/{CONSENT_PREFIX}{name}")
+}
+
+pub(crate) const CONSENT_PREFIX: &str = "xen-migrate-discard-";
+
+/// Whether DRBD could choose a side with changes as the loser when it connects. Otherwise only a
+/// person can, with `--discard-my-data`.
+pub(crate) fn may_choose_a_loser(resource: &ResourceSnapshot) -> bool {
+    resource.configured.quorum || AFTER_SB.iter().any(|it| can_discard(resource, it))
+}
+
+fn can_discard(resource: &ResourceSnapshot, option: &str) -> bool {
+    let mut policies = resource.configured.policies().chain(&resource.policies);
+    policies.any(|it| it.can_discard_changes(option))
+}
+
+/// Whether DRBD may discard changes of this replica in the split brain that it has just found.
+/// `may_peer_be` is asked only if the other side's role matters.
+pub(crate) fn is_at_risk(resource: &ResourceSnapshot, may_peer_be: impl Fn(Role) -> bool) -> bool {
+    let replica = &resource.replica;
+    let has_changes = resource.links().iter().any(|link| {
+        let written = link.peer.and_then(|it| replica.kib_written_without(it));
+        !link.is_connected() && !link.is_diskless && written != Some(0)
+    });
+    if replica.role == Role::Primary || !has_changes || is_given_up(replica) {
+        return false;
+    }
+    resource.configured.quorum
+        || (can_discard(resource, AFTER_SB[0]) && may_peer_be(Role::Secondary))
+        || (can_discard(resource, AFTER_SB[1]) && may_peer_be(Role::Primary))
+}
+
+/// It was invalidated, or another resync has begun to overwrite it.
+fn is_given_up(replica: &Replica) -> bool {
+    let mut volumes = replica.volumes.iter();
+    volumes.all(|it| it.disk == Disk::Inconsistent || it.disk.is_lost())
+}
+
+/// Whether the peer is about to overwrite the disk here.
+fn is_source(peer: &Peer) -> bool {
+    let mut volumes = peer.volumes.iter();
+    volumes.any(|it| it.replication == Replication::BitMapTarget)
+}
+
+/// Whether a replica that follows a Primary is about to get the data of a host that does not.
+pub(crate) fn would_leave_its_primary(replica: &Replica) -> bool {
+    let is_followed = |peer: &Peer| {
+        let mut volumes = peer.volumes.iter();
+        peer.role == Role::Primary
+            && volumes
+                .all(|it| it.replication == Replication::Established && it.disk == Disk::UpToDate)
+    };
+    let is_other_side = |peer: &Peer| is_source(peer) && !DrbdLink::of(peer, None).is_up_to_date();
+    !is_given_up(replica)
+        && replica.peers.iter().any(is_followed)
+        && replica.peers.iter().any(is_other_side)
+}
+
+/// The peers that are absent or have lost their disk, and may lack writes of this replica. Marks
+/// alone may come from a crash or a verify.
+pub(crate) fn absent_peers_with_marks(replica: &Replica) -> Vec<&Peer> {
+    let mut absent = links(replica, None);
+    absent.retain(|link| {
+        (!link.is_connected() || link.has_lost_its_disk())
+            && !link.is_diskless
+            && !is_given_up(replica)
+    });
+    let peers = absent.iter().filter_map(|link| link.peer);
+    peers.filter(|it| it.out_of_sync_kib() > 0).collect()
+}
+
+/// Whether the replica has written without the source of its resync, and without another host too.
+/// `is_ahead_of` tells whether it has begun a generation without a peer.
+pub(crate) fn has_lone_writes(replica: &Replica, is_ahead_of: impl Fn(&Peer) -> bool) -> bool {
+    let mut sources = replica.peers.iter().filter(|it| is_source(it));
+    sources.any(&is_ahead_of)
+        && absent_peers_with_marks(replica)
+            .into_iter()
+            .any(is_ahead_of)
+}
+
+/// The peers that an unused side of a split brain has to leave if it is ahead of them. Its metadata
+/// now has the other side's generations too, so DRBD may take a follower of that side for older.
+pub(crate) fn thirds_to_leave(resource: &ResourceSnapshot) -> Vec<&Peer> {
+    let replica = &resource.replica;
+    if !may_join_a_third(&resource.configured)
+        || replica.role != Role::Secondary
+        || absent_peers_with_marks(replica).is_empty()
+    {
+        return Vec::new();
+    }
+    let mut thirds = resource.links();
+    // A peer that gets a resync from here is not UpToDate.
+    thirds.retain(|it| !it.is_diskless && (it.is_trying_to_connect() || it.is_up_to_date()));
+    thirds.iter().filter_map(|link| link.peer).collect()
+}
+
+/// Whether a third replica can join one side of a split brain, and stay connected to it.
+pub(crate) fn may_join_a_third(configured: &ResourceConfig) -> bool {
     configured.has_three_disks() && !configured.quorum
 }
 
-/// The peers that have to be disconnected, or they may overwrite writes that only this replica has.
-///
-/// `rival` is a host that is Primary, or has changes of its own. If that lacks those writes too, a
-/// peer that is still connecting may bring its data at any moment. `has_bitmap_uuid` tells whether
-/// the replica has begun a generation without a peer. Marks alone may come from a crash or a verify.
-pub(crate) fn peers_to_leave<'a>(
-    replica: &'a Replica,
-    configured: &ResourceConfig,
-    rival: Option<&HostName>,
-    has_bitmap_uuid: impl Fn(&Peer) -> bool,
-) -> Vec<&'a Peer> {
-    if !is_guarded(configured) || replica.role != Role::Secondary || replica.is_resync_target() {
-        return Vec::new();
-    }
-    // A disk that has failed gets no resync.
-    if replica.volumes.iter().any(|it| it.disk.is_lost()) {
-        return Vec::new();
-    }
-    let mut lacking = links(replica, Some(configured));
-    // A connected peer can clear the marks towards it, when it has got those blocks from another.
-    let has_marks = |link: &DrbdLink<'_>| link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
-    lacking.retain(|link| !link.is_diskless && (link.is_connected() || has_marks(link)));
-    // A peer that gets a resync from here is not UpToDate.
-    let has_joined = |link: &DrbdLink<'_>| link.is_up_to_date() && !replica.is_up_to_date();
-    let is_rival = |link: &DrbdLink<'_>| rival.is_some_and(|host| link.leads_to(host));
-    // The metadata is read only if the states leave a doubt.
-    if !lacking.iter().any(|it| has_joined(it) || is_rival(it)) {
-        return Vec::new();
-    }
-    lacking.retain(|link| link.peer.is_some_and(&has_bitmap_uuid));
-    // It takes a Primary that lacks the writes, and that DRBD keeps apart.
-    if lacking.iter().all(DrbdLink::is_connected) {
-        return Vec::new();
-    }
-    let is_split = lacking.iter().any(|it| is_rival(it) && !it.is_connected());
-    let may_join = |link: &DrbdLink<'_>| link.is_trying_to_connect() && !is_rival(link);
-    lacking.retain(|link| has_joined(link) || (is_split && may_join(link)));
-    lacking.iter().filter_map(|link| link.peer).collect()
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::{Connection, testing};
 
-/// The links to hosts whose writes a neighbor of this Primary could overwrite after its demotion.
-pub(crate) fn links_at_risk<'a>(
-    replica: &'a Replica,
-    configured: &ResourceConfig,
-) -> Vec<DrbdLink<'a>> {
-    // After a live migration, the neighbors still have a Primary.
-    if !is_guarded(configured) || replica.role != Role::Primary || replica.peer_is_primary() {
-        return Vec::new();
+    /// A third replica that follows beta, and is about to get a resync from alpha.
+    fn third(disk_of_alpha: Disk) -> Replica {
+        let mut replica = testing::healthy("r0", "beta");
+        let mut alpha = replica.peers[0].clone();
+        alpha.name = "alpha".into();
+        alpha.volumes[0].replication = Replication::BitMapTarget;
+        alpha.volumes[0].disk = disk_of_alpha;
+        replica.role = Role::Secondary;
+        replica.volumes[0].disk = Disk::Outdated;
+        replica.peers[0].role = Role::Primary;
+        replica.peers.push(alpha);
+        replica
     }
-    let mut with_disk = links(replica, Some(configured));
-    with_disk.retain(|link| !link.is_diskless);
-    if !with_disk.iter().any(DrbdLink::is_connected) {
-        return Vec::new();
+
+    #[test]
+    fn a_follower_of_a_primary_takes_data_only_from_its_side() {
+        assert!(would_leave_its_primary(&third(Disk::Outdated)));
+        assert!(!would_leave_its_primary(&third(Disk::UpToDate)));
+
+        let mut returning = third(Disk::Outdated);
+        returning.peers[0].volumes[0].replication = Replication::BitMapTarget;
+        assert!(!would_leave_its_primary(&returning));
+
+        let mut invalidated = third(Disk::Outdated);
+        invalidated.volumes[0].disk = Disk::Inconsistent;
+        assert!(!would_leave_its_primary(&invalidated));
     }
-    with_disk.retain(|link| !link.is_connected());
-    with_disk
-}
 
-/// A host that cannot be asked, and that seems to have a split brain with the Primary, while
-/// another replica is connected to it.
-pub(crate) fn unseen_host_at_risk(
-    primary: &ResourceSnapshot,
-    ends: &[&DomuSnapshot],
-    has_answered: impl Fn(&HostName) -> bool,
-) -> Option<HostName> {
-    let name = &primary.replica.resource;
-    let is_joined = |host: &HostName| {
-        ends.iter()
-            .filter_map(|end| end.replica(name))
-            .flat_map(|it| it.links())
-            .any(|link| link.is_connected() && link.leads_to(host))
-    };
-    let mut split = links_at_risk(&primary.replica, &primary.configured);
-    split.retain(DrbdLink::is_standalone);
-    let mut hosts = split.into_iter().flat_map(|link| link.hosts);
-    hosts.find(|host| !has_answered(host) && is_joined(host))
-}
+    #[test]
+    fn writes_are_lone_if_the_source_and_an_absent_peer_lack_them() {
+        let mut replica = third(Disk::UpToDate);
+        replica.peers[0].connection = Connection::StandAlone;
+        replica.peers[0].volumes[0].out_of_sync_kib = Some(4);
+        assert!(has_lone_writes(&replica, |_| true));
+        assert!(!has_lone_writes(&replica, |it| it.name == "alpha"));
+        assert!(!has_lone_writes(&replica, |it| it.name == "beta"));
 
-/// Why a guest must not end now, and what lets it.
-pub(crate) fn describe_risk(host: &HostName, name: &ResourceName) -> (Message, Advice) {
-    let what = msg!("DRBD would overwrite what only {} has of {}", host, name);
-    let disconnect = Advice::Fix(format!("drbdadm disconnect {name}"));
-    (what, disconnect.on(host))
+        replica.peers[0].volumes[0].out_of_sync_kib = Some(0);
+        assert!(!has_lone_writes(&replica, |_| true));
+    }
 }

@@ -36,6 +36,8 @@ pub enum DiskDoubt {
     Unverified(ResourceName, HostName),
     /// The domU has last run on that host, and the marks towards it may be writes that were missed.
     Marked(ResourceName, HostName),
+    /// DRBD has filled the empty disk of that host from here, and its records are unknown.
+    FilledPeer(ResourceName, HostName),
     /// The replica of that host may differ, and no record tells on which the domU has last run.
     UnknownWriter(ResourceName, HostName),
     /// A host that keeps the domU uses a disk that belongs to no other domU of its last list.
@@ -86,6 +88,10 @@ impl DiskDoubt {
             }
             DiskDoubt::Marked(..) => vec![Advice::recover(domu)],
             DiskDoubt::UnknownWriter(..) => vec![if_sound],
+            DiskDoubt::FilledPeer(_, peer) => vec![
+                ping(peer),
+                failover.as_fix_if(msg!("its data is not newer")),
+            ],
             DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
             DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
             DiskDoubt::Unanswered(host, _) => {
@@ -116,6 +122,11 @@ impl DiskDoubt {
             ),
             DiskDoubt::UnknownWriter(name, host) => msg!(
                 "DRBD {} may differ from the replica on {}, and it is not known where it last ran: a verify is owed, or has found differences",
+                name,
+                host
+            ),
+            DiskDoubt::FilledPeer(name, host) => msg!(
+                "DRBD {} was empty on {}, which has not told whether it had newer data before",
                 name,
                 host
             ),
@@ -273,7 +284,9 @@ impl DiskDoubt {
                 is_named_in_failover
             }
             // Any other start has no better replica, or has just run on this one.
-            DiskDoubt::Unverified(..) | DiskDoubt::UnknownWriter(..) => !is_ordinary_start,
+            DiskDoubt::Unverified(..)
+            | DiskDoubt::UnknownWriter(..)
+            | DiskDoubt::FilledPeer(..) => !is_ordinary_start,
             DiskDoubt::Marked(..) => !is_ordinary_start && !cause.is_for_cluster(),
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,

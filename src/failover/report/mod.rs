@@ -18,8 +18,8 @@ pub(super) use not_started::{
 use super::whole_host::{OrphanSelection, orphans_ready_on};
 use super::{overlooked, stalls};
 use crate::core::failover::{
-    Declaration, async_protocol_warning, dead_host_went_on_warning, quorum_warning,
-    unasked_tiebreaker_warnings, witness_doubts,
+    Declaration, async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
+    witness_doubts,
 };
 use crate::core::fleet::{DomuOnHost, Fleet, Orphan, Orphans};
 use crate::core::standby::selection::SkipReason;
@@ -309,13 +309,11 @@ pub(super) fn print_risks(
     let disks = on_targets.clone().flat_map(|on_host| &on_host.disks);
     let tiebreaker_warnings =
         on_targets.flat_map(|on_host| unasked_tiebreaker_warnings(fleet, on_host));
-    let protocol_warnings = disks.clone().filter_map(async_protocol_warning);
+    let protocol_warnings = disks.filter_map(async_protocol_warning);
     for text in unique(tiebreaker_warnings.chain(protocol_warnings)) {
         context.err(text);
     }
-    if let Some(text) = quorum_warning(disks) {
-        context.err(text);
-    }
+
     warn_of_old_data(context, job, fleet, maybe_old);
     // A replica that nobody could outdate stays UpToDate, however long it has missed writes.
     let mut seem_current = Vec::from_iter(shares.values().flatten().cloned());

@@ -11,6 +11,7 @@ use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
+use crate::host::store::refused_resyncs;
 use crate::host::store::{domu_lists, domu_notes, growing_disks, settings, write_probe};
 use crate::host::{left_behind, old_copies};
 use crate::msg;
@@ -129,6 +130,7 @@ impl LocalStatus {
         problems.extend(old_copies::unsaved_problem(system));
         problems.extend(here.old_copy_problems(|_| true));
         problems.extend(here.split_disk_problems());
+        problems.extend(refused_resyncs::problems(system, &here.replicas));
         // `init` gets lost entries back. If another problem advises that already, one is enough.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             problems.extend(self.fleet.lost_entries_problem(here));

@@ -44,7 +44,7 @@ pub(crate) fn outdate(
             return Ok(state);
         }
         if !is_connected_to_partner(replica, file, asker) {
-            drbd::outdate(system, drbd_here.major_version, file)?;
+            drbd::outdate(system, drbd_here.major_version, &[file])?;
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }
         // The next pass reads the result, or waits for DRBD to notice the lost connection.

@@ -7,7 +7,7 @@ use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::{Entry, EntryCause, OldGeneration};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_notes;
@@ -85,6 +85,24 @@ impl Disks<'_> {
             }
         }
         found
+    }
+
+    /// Notes the hosts that miss the writes to these replicas, and returns each with its resource.
+    pub(crate) fn note_hosts_left_behind(
+        self,
+        replicas: &[&Replica],
+    ) -> Vec<(ResourceName, HostName)> {
+        let found = Vec::from_iter(
+            replicas
+                .iter()
+                .flat_map(|it| self.hosts_left_behind(&it.resource)),
+        );
+        let links = found
+            .iter()
+            .map(|it| (it.data.resource.clone(), it.data.host.clone()))
+            .collect();
+        self.system.log_error(note_for_good(self.system, found));
+        links
     }
 
     /// For the timer: notes the hosts that miss writes, and ends the entries that are of no more use.

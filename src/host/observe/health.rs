@@ -24,6 +24,15 @@ const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters/disable_se
 
 const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
+/// The module's `usermode_helper`, unless it is ours and exists.
+fn foreign_helper(system: &dyn System) -> Option<String> {
+    let text = system.read_text(USERMODE_HELPER_PARAMETER).ok()?;
+    // The kernel adds one line end. A second one is part of the path.
+    let path = Path::new(text.strip_suffix('\n').unwrap_or(&text));
+    let is_ours = path.ends_with("xen-drbd/drbd-helper") && system.access(path).is_ok();
+    (!is_ours).then(|| text.trim().to_string())
+}
+
 /// Gathers the facts for `check`. `scope` has the domUs that are checked, each with the resources
 /// that it is known to have. `asker` is the peer that asks, if any: this host tests whether it can
 /// reach that peer in turn.
@@ -101,9 +110,7 @@ pub(super) fn inspect(
         disable_sendpage: boolean_parameter(system, DISABLE_SENDPAGE_PARAMETER),
         nested_groups: nested_groups::find(system, drbd, configs),
         sector_sizes: sector_sizes(system, drbd, configs, &names),
-        has_no_helper: system
-            .read(Path::new(USERMODE_HELPER_PARAMETER))
-            .is_ok_and(|text| text.trim_ascii() == b"disabled"),
+        foreign_helper: foreign_helper(system),
         resources,
         after_split_brain: drbd.conf.after_split_brain.clone(),
         connection_terms,

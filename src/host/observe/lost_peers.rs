@@ -26,8 +26,15 @@ impl DrbdState {
         let is_attached = |it: &Replica| it.volumes.iter().all(|volume| !volume.disk.is_lost());
         let mut names = names.to_vec();
         names.retain(|name| is_understood && self.kernel_replica(name).is_some_and(is_attached));
-        // A permission rests on these, so nothing that was read ahead is used.
-        get_gi::ReadAhead::default().generations(system, &names)
+        // A permission rests on these, so nothing that was read earlier is used.
+        self.metadata_of(&names).generations(system, &names)
+    }
+
+    /// The way to the UUIDs of these resources, which reads several with one call.
+    pub(crate) fn metadata_of(&self, names: &[ResourceName]) -> get_gi::ReadAhead {
+        let mut configs = self.conf.resources.clone();
+        configs.retain(|it| names.len() > 1 && names.contains(&it.resource));
+        get_gi::ReadAhead::of(&configs, &self.replicas)
     }
 
     /// Shows a host that DRBD has lost how old the idle replicas here are.

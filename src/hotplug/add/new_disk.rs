@@ -189,6 +189,11 @@ impl<'a> NewDisk<'a> {
             return Vec::new();
         }
         let mut doubts = Vec::from_iter(self.old_data_doubt(domu));
+        doubts.extend(disk_doubts::filled_peers(
+            self.system,
+            &[self.resource.name()],
+            &[],
+        ));
         if let Some(mut here) = self
             .resource
             .drbd

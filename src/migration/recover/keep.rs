@@ -1,7 +1,7 @@
 //! `xen-migrate recover DOMU… --keep HOST`: ends split brains in favour of one host.
 //!
 //! The hosts are inspected with the migration key, but changed only through root's own login, with
-//! plain `drbdadm`. So a migration key can discard no changes, and the peers may have any release.
+//! plain commands. So a migration key can discard no changes, and the peers may have any release.
 
 use super::choice;
 use crate::cli::common::Verbosity;
@@ -362,18 +362,16 @@ impl SplitRepair<'_> {
         for step in steps {
             self.context
                 .step(msg!("  {}: {}", step.host, command_of(step)));
-            let done = self
-                .log_in(&step.host)
-                .and_then(|()| self.run_drbdadm(step));
+            let done = self.log_in(&step.host).and_then(|()| self.run_step(step));
             done.map_err(|why| failed(why).with_advice(self.again(domu)))?;
         }
         Ok(())
     }
 
-    fn run_drbdadm(&self, step: &DrbdStep) -> Result<(), Message> {
+    fn run_step(&self, step: &DrbdStep) -> Result<(), Message> {
         let call = match self.logins.iter().find(|(host, _)| *host == step.host) {
             Some((_, login)) => login.call_with_input(&command_of(step), Vec::new()),
-            None => Call::new("drbdadm", step.words.clone()),
+            None => Call::new(step.program, step.words.clone()),
         };
         let output = self.context.system.run(&call.marked_as_change())?;
         let has_ssh_failed = matches!(output.code(), Some(255) | None);
@@ -424,7 +422,8 @@ impl SplitRepair<'_> {
 
 fn command_of(step: &DrbdStep) -> String {
     format!(
-        "drbdadm {}",
+        "{} {}",
+        step.program,
         join(step.words.iter().map(|word| quoted(word)), " ")
     )
 }

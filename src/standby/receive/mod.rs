@@ -26,6 +26,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::peers::roles;
 use crate::host::store::domu_lists;
+use crate::host::store::filled_peers;
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -75,6 +76,7 @@ pub(crate) fn receive_list(
     };
     let disks = host_state.drbd.disks(system, &host_state.host);
     disks.learn([(peer, transfer.left_behind.clone())]);
+    filled_peers::forget(system, |it| it.host.same_host(peer));
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
     roles::note(system, &host_state);

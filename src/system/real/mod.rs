@@ -110,6 +110,10 @@ impl System for RealSystem {
         process::run(self, &call.clone().with_time_limit(limit))
     }
 
+    fn hand_over(&self, call: &Call) -> Result<i32, CallError> {
+        Err(process::exec(self, call))
+    }
+
     fn set_program_deadline(&self, deadline: Duration) {
         *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) = Some(deadline);
     }

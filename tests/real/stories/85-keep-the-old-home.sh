@@ -21,20 +21,17 @@ has_its_writes() { JOURNAL=$RUN/journal-of-a writes_are_on "$@"; } # host…
 
 cables=()
 power_returns a
-# These Dom0s have no timer.
-on a 'xen-migrate check --sync-only'
-has_left_c || fail "dom0-a has not left the third replica"
 has_its_writes a
 
-# It joins again, and only the request before the demotion can save it.
+# It joins the third, unless it has done so at its boot. Only its refusal of the resync can save it then.
 on a 'xen-drbd-auto stop; drbdadm connect r0:dom0-c'
 on c 'drbdadm connect r0:dom0-a'
 until_on a 'drbdadm cstate r0:dom0-c | grep -qx Connected' || fail "DRBD does not join them, so nothing can be shown"
 on b 'xen-migrate recover web --keep dom0-a --yes'
-gives 3 'drbdadm disconnect'
+gives 3 'shut web down'
 on b 'xen-migrate stop web'
 gives 0
-has_left_c || fail "dom0-a was not asked before the stop"
+eventually has_left_c || fail "dom0-a has not refused the resync"
 has_its_writes a
 
 on b 'xen-migrate recover web --keep dom0-a --yes'

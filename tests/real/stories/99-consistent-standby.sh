@@ -2,6 +2,7 @@
 # Needs: three Dom0s, DRBD 9
 # shellcheck shell=bash disable=SC2154,SC2034
 spends_the_pair
+from_the_package_with_keys
 about web
 domus=web
 home_of[web]=a

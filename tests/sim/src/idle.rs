@@ -69,6 +69,7 @@ impl Fleet {
             .iter()
             .flat_map(|resource| resource.on.values());
         self.handler_calls.is_empty()
+            && self.helper_calls.is_empty()
             && replicas.all(|replica| {
                 let mut links = replica.connected().map(|(_, link)| link);
                 replica.held_until <= self.clock

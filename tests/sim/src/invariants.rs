@@ -35,6 +35,10 @@ pub enum Kind {
 
 impl Fleet {
     pub fn check(&mut self) {
+        // DRBD may be halfway through a change.
+        if self.time_in_helper.is_some() {
+            return;
+        }
         self.check_two_run();
         self.check_two_primaries();
         self.check_split_brain();

@@ -200,6 +200,9 @@ impl Lab {
     /// Apart from [`Lab::with`], which is compiled once for each of its hundreds of callers.
     fn remove_disks_of_destroyed(&self) {
         loop {
+            if self.fleet.borrow().time_in_helper.is_some() {
+                return;
+            }
             let removed = self.fleet.borrow_mut().next_removed();
             let Some((host, domain)) = removed else {
                 return;
@@ -366,6 +369,7 @@ impl Lab {
                 | "migrate2"
                 | "xen-drbd"
                 | "domu"
+                | "drbd-helper"
                 | "hosts"
                 | "fence_xen_drbd"
         ) {
@@ -415,6 +419,12 @@ impl Lab {
 
     /// Lets simulated time pass on all hosts.
     pub fn pass(&self, time: Millis) {
+        if self
+            .with(|f| f.time_in_helper.as_mut().map(|it| *it += time))
+            .is_some()
+        {
+            return;
+        }
         let has_handlers = self.with(|f| f.has_handlers && !f.is_in_folder());
         if self.depth.get() > 0 || !self.has_daemons() && !has_handlers {
             return self.only_pass(time);
@@ -431,6 +441,17 @@ impl Lab {
             };
             calls.iter().for_each(|call| self.call_handler(call));
         }
+    }
+
+    /// Runs the kernel's `usermode_helper`, whose variables are in front of its command line.
+    pub(crate) fn run_helper(&self, host: &str, argv: &[String]) -> i32 {
+        let (environment, words) = split_environment(argv);
+        let pid = self.with(|f| f.start_process(host, &words.join(" "), Stdin::Closed, None));
+        let code = self
+            .exec(&SimSystem::new(self, host, pid), words, &environment)
+            .code;
+        self.with(|f| f.end_process(host, pid));
+        code
     }
 
     /// Runs a handler for DRBD, which takes its exit code as the answer.

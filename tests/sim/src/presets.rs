@@ -3,6 +3,7 @@
 use crate::Lab;
 use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
 use crate::model::domu_config::mac_from;
+use crate::model::helper;
 use crate::model::stacked::{Form, Layout, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
@@ -344,6 +345,12 @@ impl Lab {
             self.put(name, "/etc/xen/drbd-auto/.keep", "");
         }
         self.put(name, SCRIPT_PATH, OUR_SCRIPT);
+        self.put(name, helper::OUR_HELPER, "");
+        self.put(
+            name,
+            helper::PARAMETER,
+            &format!("{}\n", helper::OUR_HELPER),
+        );
         if self.with(|f| f.host(name).drbd) == DrbdVersion::V84 {
             self.put(name, "/sys/module/drbd/parameters/disable_sendpage", "Y\n");
         }

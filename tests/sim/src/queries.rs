@@ -7,7 +7,7 @@ use xen_drbd::core::drbd::Role;
 impl Lab {
     /// The simulated time in milliseconds.
     pub fn clock(&self) -> Millis {
-        self.with(|f| f.clock)
+        self.with(|f| f.clock + f.time_in_helper.unwrap_or(0))
     }
 
     /// The hosts on which a guest runs.

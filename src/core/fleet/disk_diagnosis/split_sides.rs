@@ -1,6 +1,5 @@
 //! How much each side of a split brain has written, for the person who has to choose one.
 
-use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::inventory::unfinished_move;
@@ -141,19 +140,10 @@ impl<'a> Domu<'a> {
 
     /// Why only one side is offered, if that is so.
     pub(crate) fn advice_for_other_side(&self) -> Option<Advice> {
-        let mut configs = self
-            .current_host()?
-            .disks
-            .iter()
-            .flat_map(|it| it.configured);
-        // A third replica overwrites the other side when the domU ends, if the two are connected.
-        Some(Advice::Do(
-            if configs.any(ResourceConfig::has_three_disks) {
-                msg!("To keep another side, disconnect its DRBD, and only then stop the domU.")
-            } else {
-                msg!("To keep another side, shut the domU down first.")
-            },
-        ))
+        self.current_host()?;
+        Some(Advice::Do(msg!(
+            "To keep another side, shut the domU down first."
+        )))
     }
 
     /// The hosts that have written without a peer.

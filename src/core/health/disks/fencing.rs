@@ -14,7 +14,6 @@ use super::{DrbdOnHost, names_where};
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
 use crate::core::health::Finding;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::Advice;
 use crate::msg;
 
 /// Runs all checks of fencing on one host.
@@ -23,7 +22,6 @@ pub(super) fn check(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
     check_shared_resources_have_stonith(drbd, findings);
     check_handler_of_shared_resources(drbd, findings);
     check_stonith_has_handler(drbd, findings);
-    check_handlers_are_called(drbd, findings);
 }
 
 /// Warns of a domU's own resources that a host could promote while it is cut off.
@@ -118,36 +116,6 @@ fn check_stonith_has_handler(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>)
 
 fn is_connected_with_stonith(resource: &ResourceSnapshot) -> bool {
     resource.replica.is_connected() && resource.configured.options.fencing == Fencing::Stonith
-}
-
-/// Warns of fencing on a host that calls no handlers. With `usermode_helper=disabled` DRBD 9 takes
-/// the handler for successful, so `primary --force` never overrules fencing (`drbd_set_role`).
-fn check_handlers_are_called(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    if !drbd.health.has_no_helper || drbd.health.major_version != Some(DrbdVersion::V9) {
-        return;
-    }
-    let Some(names) = names_where(drbd.resources, |resource| has_fencing(&resource.configured))
-    else {
-        return;
-    };
-    let what = msg!(
-        "failover cannot promote {} (usermode_helper=disabled)",
-        names
-    );
-    let advice = Advice::Do(msg!(
-        "Remove that option from /etc/modprobe.d on {}, then run there: {}",
-        drbd.host,
-        "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper"
-    ));
-    findings.push(drbd.warning("fencing", what, advice));
-}
-
-/// Whether the resource, or any of its connections, has fencing.
-fn has_fencing(configured: &ResourceConfig) -> bool {
-    let peers = configured.peers.iter();
-    let mut connections = peers.filter_map(|peer| peer.options.as_ref());
-    configured.options.fencing.prevents_lone_promotion()
-        || connections.any(|options| options.fencing.prevents_lone_promotion())
 }
 
 /// The section of drbd.conf that has the option `fencing`.

@@ -94,6 +94,18 @@ fn check_services(
         let boot = "echo 'options drbd disable_sendpage=1' >> /etc/modprobe.d/drbd.conf";
         warn("sendpage", what, fix(&format!("{boot}; {now}")));
     }
+    if let Some(helper) = &health.foreign_helper {
+        let what = msg!(
+            "DRBD does not ask xen-drbd before it overwrites a disk (usermode_helper={})",
+            helper
+        );
+        let advice = Advice::Do(msg!(
+            "Remove any other usermode_helper from /etc/modprobe.d on {}, then run there: {}",
+            host,
+            "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper; xen-drbd add-drbd-helper"
+        ));
+        warn("helper", what, advice);
+    }
     if health.daemon_died {
         let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
         let advice = fix(&OwnCommand::Autostart("start").to_string());

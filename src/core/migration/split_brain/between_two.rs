@@ -11,7 +11,6 @@
 use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, other_end};
 use super::{ResourceProblem, are_unrelated, as_shared_split, inspected_ends};
 use crate::core::drbd::DrbdVersion;
-use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, is_promoted_early};
@@ -21,7 +20,7 @@ use crate::core::replication::connect::{
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::{Advice, keep_command};
 use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join, unique};
+use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::core::words::size::describe_kib;
 use crate::msg;
 
@@ -370,20 +369,6 @@ fn advice_to_stop_and_connect(host: &HostName) -> Advice {
 pub(super) fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
     let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
     let recover = keep_command(domu.as_str(), other);
-    // A third replica overwrites it when the domU ends, if the two have connected by then.
-    let exposed = end.resources_where(|it| {
-        it.configured.has_three_disks() && !it.links().iter().all(DrbdLink::is_standalone)
-    });
-    if !exposed.is_empty() {
-        return Advice::Do(msg!(
-            "To keep {}'s data instead, run {} there first. Only then stop {} on {}, and run: {}",
-            other,
-            format!("drbdadm disconnect {}", join(&exposed, " ")),
-            domu,
-            host,
-            recover
-        ));
-    }
     // A paused guest cannot shut down.
     Advice::Do(match keeper.running_domain() {
         Some(_) => msg!(

@@ -8,6 +8,7 @@ use super::is_standalone;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
 use crate::core::replication::connect::{LinkEnd, guard_adjust_advice};
+use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::names::{ResourceName, join};
@@ -89,8 +90,14 @@ pub(in crate::core::migration) fn discard_commands(
     let mut commands = vec![
         format!("drbdadm disconnect {name}"),
         format!("drbdadm secondary {name}"),
-        format!("drbdadm {discard} {}", drbdadm_operand(resource, keeper)),
     ];
+    if may_choose_a_loser(resource) {
+        commands.push(format!("touch {}", consent_path(name)));
+    }
+    commands.push(format!(
+        "drbdadm {discard} {}",
+        drbdadm_operand(resource, keeper)
+    ));
     // `disconnect` has cut off the tiebreakers too. They have no data, so they can connect at once.
     for tiebreaker in resource.links().iter().filter(|link| link.is_diskless) {
         commands.push(connect_command(resource, &tiebreaker.display_name()));

@@ -8,6 +8,7 @@ use super::{are_unrelated, is_connected};
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
+use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::words::advice::{Advice, Note};
@@ -28,10 +29,11 @@ pub(crate) struct Discard {
     generation: Option<BTreeSet<u64>>,
 }
 
-/// One run of `drbdadm`.
+/// One run of `drbdadm`, or of a program that gives or ends a consent.
 #[derive(Debug, Clone)]
 pub(crate) struct DrbdStep {
     pub host: HostName,
+    pub program: &'static str,
     pub words: Vec<String>,
     /// It may be done already, which DRBD 8 takes for an error. The next step tells.
     pub may_fail: bool,
@@ -56,9 +58,27 @@ impl DrbdStep {
     fn new(host: &HostName, words: &[&str]) -> DrbdStep {
         DrbdStep {
             host: host.clone(),
+            program: "drbdadm",
             words: words.iter().map(|word| word.to_string()).collect(),
             may_fail: false,
             is_precaution: false,
+        }
+    }
+
+    /// Lets DRBD overwrite the writes of the host. It refuses that where it could also do it unasked.
+    fn give_consent(host: &HostName, name: &ResourceName) -> DrbdStep {
+        DrbdStep {
+            program: "touch",
+            ..DrbdStep::new(host, &[&consent_path(name)])
+        }
+    }
+
+    /// The keeper may have been the loser of an attempt that has failed.
+    fn end_consent(host: &HostName, name: &ResourceName) -> DrbdStep {
+        DrbdStep {
+            program: "rm",
+            is_precaution: true,
+            ..DrbdStep::new(host, &["-f", &consent_path(name)])
         }
     }
 
@@ -151,6 +171,15 @@ fn steps_of_loser(
         return (leave, step(&["up"], name));
     }
     leave.push(DrbdStep::disconnect(&loser.host, resource));
+    let generations = lost
+        .replica
+        .data_generation
+        .as_ref()
+        .zip(kept.replica.data_generation.as_ref());
+    let goes_back = generations.is_none_or(|(lost, kept)| lost.is_newer_than(kept));
+    if may_choose_a_loser(lost) || (goes_back && lost.configured.has_three_disks()) {
+        leave.push(DrbdStep::give_consent(&loser.host, resource));
+    }
     let operand = lost.configured.connect_operand(towards_keeper);
     (leave, step(&version.discard_words(), &operand))
 }
@@ -262,6 +291,9 @@ pub(crate) fn plan(
             });
         }
         if !losers.is_empty() {
+            if may_choose_a_loser(kept) || kept.configured.has_three_disks() {
+                plan.steps.push(DrbdStep::end_consent(&keeper.host, name));
+            }
             plan.steps.extend(steps_of_keeper(keeper, kept, &losers));
         }
     }

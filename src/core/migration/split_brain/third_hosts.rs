@@ -17,7 +17,7 @@ use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
-use crate::core::replication::lone_writes::is_guarded;
+use crate::core::replication::lone_writes::may_join_a_third;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -259,7 +259,7 @@ impl<'a> ReplicaWithThirds<'a> {
 
     /// See [`crate::core::replication::lone_writes`].
     fn has_gone_on_with_neighbor(&self) -> bool {
-        is_guarded(&self.resource.configured) && !self.is_alone() && self.has_changes()
+        may_join_a_third(&self.resource.configured) && !self.is_alone() && self.has_changes()
     }
 
     fn is_secondary(&self) -> bool {

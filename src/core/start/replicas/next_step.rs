@@ -33,7 +33,11 @@ pub(super) fn add_to(
         if let Some(host) = host_with_whole_disks(facts) {
             advice.insert(0, start.on(&host));
         }
-    } else if let Some((peer, _)) = replica.uncompared_peer_volume() {
+    }
+    if let Some((peer, _)) = replica
+        .uncompared_peer_volume()
+        .filter(|_| check_usable(replica).is_ok())
+    {
         // A failover here would be refused for that other disk.
         if own_replicas(facts).any(|it| check_usable(it).is_err()) {
             advice.clear();

@@ -31,7 +31,19 @@ pub(super) fn proof_by_peers(
         return Err(objection_without_proof(facts, replica, configured));
     }
     if proof == Proof::Quorum {
-        check_quorum_is_enough(facts, replica)?;
+        let mut links = facts.links(&replica.resource);
+        links.retain(|link| !link.is_connected());
+        let mut answers = links
+            .iter()
+            .filter_map(|link| absent::answer_of(facts, link));
+        let has_left = |there: &&DomuSnapshot| {
+            let theirs = there.replica(&replica.resource);
+            theirs.is_some_and(|it| it.replica.is_standalone())
+        };
+        check_quorum_is_enough(facts, replica).map_err(|why| match answers.find(has_left) {
+            Some(there) => objection_to_answering_peer(there, &replica.resource),
+            None => why,
+        })?;
     }
     Ok(proof)
 }

@@ -128,6 +128,15 @@ pub(crate) fn host_state_without_drbd(
     HostStateCache::new(&host, toolstack).into_host_state(system, domains, DrbdState::unread())
 }
 
+/// Like `host_state`, but without a call of the toolstack, for a question about the configs.
+pub(crate) fn host_state_without_domains(
+    system: &dyn System,
+    host: &HostName,
+    drbd: DrbdState,
+) -> Result<HostState, InspectError> {
+    HostStateCache::new(host, Toolstack::Xl).into_host_state(system, Vec::new(), drbd)
+}
+
 impl HostState {
     /// The network bridges, which are read only once.
     pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {

@@ -282,6 +282,7 @@ impl Fleet {
             self.send_generations(peer, resource, host);
             self.send_generations(host, resource, peer);
             let ends = self.ends(resource, host, peer);
+            self.report_split_brain(resource, &ends);
             if let Ok(resync) = agreement_of_9(&ends, true) {
                 agreed.push((ends, resync));
             }

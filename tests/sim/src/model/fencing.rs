@@ -53,6 +53,7 @@ impl Fleet {
         };
         link.suspended = fencing == Fencing::Stonith;
         let suspended = link.suspended;
+        self.call_helper_soon("fence-peer", host, resource, peer);
         self.call_handler("fence-peer", host, resource, peer);
         suspended
     }

@@ -34,6 +34,7 @@ fn have_disks(ends: &Ends<'_>) -> bool {
 
 impl Fleet {
     pub(crate) fn handshake(&mut self, resource: &str, a: &str, b: &str) {
+        self.finish_calls_of_last_connection(resource, [a, b]);
         let is_v9 = self.is_v9(a);
         if is_v9 {
             self.send_generations(a, resource, b);
@@ -64,6 +65,12 @@ impl Fleet {
             && let Some(end) = ends.iter().find(has_other_data)
         {
             return self.turn_away(end.peer, resource, end.host);
+        }
+        if conflict(&ends).is_none()
+            && have_disks(&ends)
+            && !self.report_split_brain(resource, &ends)
+        {
+            return;
         }
         let resync = match self.agreement(resource, &ends) {
             Ok(resync) => resync,
@@ -186,6 +193,10 @@ impl Fleet {
                 link.discard = false;
                 link.forget();
             }
+            if why == "split brain" {
+                self.call_helper_soon("split-brain", host, resource, peer);
+            }
+            self.report_end_of_connection(host, resource, peer);
         }
         self.log(format!("{a}–{b}: {resource} StandAlone: {why}"));
     }

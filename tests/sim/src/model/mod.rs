@@ -12,6 +12,7 @@ pub mod drbd;
 pub mod fencing;
 mod generations;
 mod handshake;
+pub mod helper;
 pub mod hosts;
 pub mod links;
 pub mod lvm;
@@ -105,6 +106,12 @@ pub struct Fleet {
     /// The handler calls that DRBD has not made yet.
     #[serde(default)]
     pub handler_calls: Vec<HandlerCall>,
+    /// Likewise, the calls of its `usermode_helper`.
+    #[serde(default)]
+    pub helper_calls: Vec<HandlerCall>,
+    /// While that helper runs: the time that has passed for it alone.
+    #[serde(skip)]
+    pub time_in_helper: Option<Millis>,
     /// When a migration last explained why a resource is Primary on two hosts.
     pub covered: BTreeMap<String, Millis>,
     /// The resources whose link was cut while a migration had them Primary on two hosts.

@@ -12,16 +12,19 @@ const NEW_BITMAP_OFFSET: u64 = 1 << 48;
 impl Fleet {
     pub(super) fn begin_agreed_sync(&mut self, resource: &str, ends: &Ends<'_>, resync: Resync) {
         let target = &ends[resync.target];
-        if resync.is_chosen {
-            self.begin_sync(resource, target.peer, target.host);
-        } else {
+        if !resync.is_chosen {
             self.begin_automatic_sync(resource, target.peer, target.host);
+        } else if self.may_begin_sync(resource, target.peer, target.host) {
+            self.begin_sync(resource, target.peer, target.host);
         }
     }
 
     /// Starts a resync that DRBD has decided on by itself. If no bitmap of the source counts from the
     /// target's generation, DRBD 9 marks the whole disk (rule `history-self`).
     pub(crate) fn begin_automatic_sync(&mut self, resource: &str, source: &str, target: &str) {
+        if !self.may_begin_sync(resource, source, target) {
+            return;
+        }
         self.check_overwrite(resource, source, target);
         let is_v9 = self.is_v9(source);
         let old = self.replica(target, resource).expect("a replica").current;
@@ -254,6 +257,7 @@ impl Fleet {
         if is_late {
             self.leave_target_waiting(resource, source, target);
         }
+        self.call_helper_soon("after-resync-target", target, resource, source);
         self.call_handler("after-resync-target", target, resource, source);
     }
 

@@ -64,6 +64,7 @@ impl Fleet {
         link.was_lost = true;
         link.forget();
         self.log(format!("{host}: {resource} lost {peer}"));
+        self.report_end_of_connection(host, resource, peer);
         self.count_votes();
         if primary && !self.suspend_for_fencing(host, resource, peer) {
             self.write_without_peer(host, resource, peer);
@@ -322,6 +323,9 @@ impl Fleet {
     /// Connects replicas that can reach each other, or lets them notice that the connection was
     /// lost.
     pub fn settle_links(&mut self) {
+        if self.time_in_helper.is_some() {
+            return;
+        }
         let mut pairs = Vec::new();
         for resource in &self.resources {
             for (host, replica) in &resource.on {

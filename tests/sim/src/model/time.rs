@@ -23,6 +23,7 @@ impl Fleet {
             self.clock += step;
             self.mend_due();
             self.notice_losses();
+            self.make_due_helper_calls();
             self.give_up_without_address();
             self.finish_resizes();
             self.finish_syncs();

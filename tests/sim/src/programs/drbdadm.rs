@@ -43,6 +43,10 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             ..Printed::default()
         };
     };
+    // The model calls the handlers of drbd.conf itself.
+    if EVENTS.contains(command) {
+        return Printed::ok("");
+    }
     if let Err(why) = ctx.lab.with(|f| f.read_resource_files(ctx.host)) {
         return Printed::fail(10, why);
     }
@@ -88,6 +92,16 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         _ => drbdadm_change::run(ctx, command, &arguments),
     }
 }
+
+const EVENTS: [&str; 7] = [
+    "split-brain",
+    "before-resync-source",
+    "fence-peer",
+    "disconnected",
+    "initial-split-brain",
+    "before-resync-target",
+    "after-resync-target",
+];
 
 /// The commands that are simulated, besides `sh-resources`.
 const COMMANDS: [&str; 37] = [

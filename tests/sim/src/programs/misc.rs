@@ -15,6 +15,16 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("cat", [path]) => cat(ctx, path),
         ("cp", [from, to]) => copy(ctx, from, to),
         ("mv", [from, to]) => rename(ctx, from, to),
+        ("touch", [path]) => {
+            ctx.lab.put(ctx.host, path, "");
+            Printed::ok("")
+        }
+        ("rm", ["-f", paths @ ..]) => {
+            for path in paths {
+                ctx.lab.with(|f| f.host_mut(ctx.host).files.remove(path));
+            }
+            Printed::ok("")
+        }
         ("busctl", args) => busctl(ctx, args),
         ("chmod", [mode, path]) => {
             let mode = u32::from_str_radix(mode, 8).ok();

@@ -102,6 +102,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             lab.with(|f| f.has_handlers = true);
             lab.configure(resource, |c| c.fencing = Fencing::Stonith)
         }
+        ["no-helper", host] => lab.put(host, crate::model::helper::PARAMETER, "/sbin/drbdadm\n"),
         ["stonith", resource] => lab.configure(resource, |c| c.fencing = Fencing::Stonith),
         ["guarded", resource] => lab.configure(resource, |c| c.fencing = Fencing::ResourceOnly),
         ["split-brain", resource, host, policies @ ..] => lab.with(|f| {

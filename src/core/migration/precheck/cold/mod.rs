@@ -19,7 +19,6 @@ mod starts;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::precheck::{self, Checks, Objection};
 use crate::core::migration::{Migration, Transfer};
-use crate::core::replication::lone_writes::{describe_risk, unseen_host_at_risk};
 use crate::core::replication::thirds;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage;
@@ -66,14 +65,6 @@ pub(super) fn objections(
     }
     checks.check_configs_can_boot(source, target);
     checks.check_no_new_shared_disk(source, target);
-    // Between the shutdown and the start, the target has no Primary.
-    for resource in &source.replicas {
-        if let Some(host) = unseen_host_at_risk(resource, &[source, target], |_| false) {
-            let (what, disconnect) = describe_risk(&host, &resource.replica.resource);
-            let objection = Objection::new(Check::Drbd, what, disconnect);
-            checks.objections.push(objection.unignorable());
-        }
-    }
     // An earlier objection about DRBD may be about the same lost connection.
     if !checks.has_objection_of(Check::Drbd) {
         checks.check_absent_hosts(source, target);

@@ -1,0 +1,54 @@
+//! Notes that DRBD is about to fill a peer's empty disk from a replica that nobody uses.
+
+use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::words::message::Message;
+use crate::drbd::{get_gi, replica_of};
+use crate::host::observe::{cluster_drbd, hostname};
+use crate::host::store::filled_peers;
+use crate::peer::ssh;
+use crate::system::System;
+
+/// For `before-resync-source`. An ordinary resync costs one call of `drbdsetup`.
+pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
+    let Some(replica) = replica_of(system, operand) else {
+        return Ok(());
+    };
+    if empty_peers(&replica, None).is_empty() {
+        return Ok(());
+    }
+    let us = hostname::host(system)?;
+    // Without a key, no answer could ever end the note.
+    if ssh::has_key(system, &us) {
+        let drbd = cluster_drbd::read(system, &us);
+        let name = &replica.resource;
+        let configured = drbd.configured_resource(name);
+        for link in empty_peers(&replica, configured) {
+            let uuids = configured
+                .zip(link.peer)
+                .map(|(file, peer)| get_gi::uuids(system, file, peer));
+            // The disk of a resync that was interrupted is Inconsistent too, and known to be older.
+            if uuids
+                .is_some_and(|it| it.is_ok_and(|it| BitmapUuids::if_ahead_of_peer(&it).is_some()))
+            {
+                continue;
+            }
+            for host in &link.hosts {
+                filled_peers::note(system, name, host)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// There are none beside a Primary, whose data has been chosen.
+fn empty_peers<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> Vec<DrbdLink<'a>> {
+    let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
+    let mut all = links(replica, configured);
+    all.retain(|link| {
+        let mut volumes = link.peer.iter().flat_map(|it| &it.volumes);
+        !is_in_use && link.is_connected() && volumes.any(|it| it.disk == Disk::Inconsistent)
+    });
+    all
+}

@@ -1,0 +1,242 @@
+//! Keeps DRBD from overwriting writes that the operator has not given up.
+//! [`crate::core::replication::lone_writes`] has the rules.
+
+use super::{FORCE_DISCONNECT, start_task};
+use crate::core::drbd::{Connection, Peer, Role};
+use crate::core::fencing::DataState;
+use crate::core::replication::lone_writes::{self, CONSENT_PREFIX, consent_path};
+use crate::core::snapshot::ResourceSnapshot;
+use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName};
+use crate::drbd::{PeerConnection, get_gi, replica_of};
+use crate::host::act::services::{delete, exists, write};
+use crate::host::context::Context;
+use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
+use crate::host::observe::{cluster_drbd, hostname};
+use crate::host::store::{domu_lists, refused_resyncs};
+use crate::msg;
+use crate::peer::RemoteHost;
+use crate::system::System;
+use std::cell::LazyCell;
+use std::path::Path;
+use std::time::Duration;
+
+/// How long DRBD 8 gets to begin a forced disconnect.
+const DISCONNECT_LIMIT: Duration = Duration::from_secs(20);
+
+/// The connection that an event is about.
+pub(super) struct EventLink<'a> {
+    context: Context<'a>,
+    system: &'a dyn System,
+    /// The resource. DRBD 8 names a volume instead, as `minor-N`.
+    operand: &'a str,
+    /// `None` on DRBD 8.
+    peer_node_id: Option<u32>,
+}
+
+/// This host's DRBD, with the resource of the event.
+struct Inspected {
+    us: HostName,
+    drbd: DrbdState,
+    resource: ResourceSnapshot,
+}
+
+/// What a split brain at the handshake means for the resync that may follow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ResyncAnswer {
+    Refuse,
+    Allow,
+}
+
+impl<'a> EventLink<'a> {
+    pub(super) fn new(context: Context<'a>, operand: &'a str) -> EventLink<'a> {
+        let node_id = context.environment.drbd.get("DRBD_PEER_NODE_ID");
+        EventLink {
+            context,
+            system: context.system,
+            operand,
+            peer_node_id: node_id.and_then(|it| it.parse().ok()),
+        }
+    }
+
+    /// For `initial-split-brain`, whose exit code DRBD ignores. Only now do the bitmaps show what
+    /// this side has written, because a resync begins by merging them.
+    pub(super) fn judge_split_brain(&self) {
+        self.forget_split_brain();
+        let inspected = self.inspect();
+        let answer = match &inspected {
+            Ok(it) if !self.is_at_risk(it) => ResyncAnswer::Allow,
+            _ => ResyncAnswer::Refuse,
+        };
+        if self.peer_node_id.is_some() || answer == ResyncAnswer::Refuse {
+            let noted = write(self.system, &self.path_of(answer), b"");
+            self.system.log_error(noted);
+        }
+        // DRBD 8 replaces the generations before it asks about the resync. It would then take the
+        // disk for a half-written copy.
+        match inspected {
+            Ok(it) if answer == ResyncAnswer::Refuse && self.peer_node_id.is_none() => {
+                self.disconnect(&it);
+            }
+            other => self.system.log_error(other.map(drop)),
+        }
+    }
+
+    pub(super) fn forget_split_brain(&self) {
+        for answer in [ResyncAnswer::Refuse, ResyncAnswer::Allow] {
+            let _ = delete(self.system, &self.path_of(answer));
+        }
+    }
+
+    /// For `before-resync-target`.
+    pub(super) fn refuses_resync(&self) -> bool {
+        let refuses = exists(self.system, &self.path_of(ResyncAnswer::Refuse))
+            || (!exists(self.system, &self.path_of(ResyncAnswer::Allow))
+                && self.is_third_a_danger());
+        if refuses {
+            refused_resyncs::note(self.system, self.operand);
+        }
+        refuses
+    }
+
+    /// For `after-resync-target`: a consent counts for one resync.
+    pub(super) fn finish_resync(&self) {
+        self.forget_split_brain();
+        let files = self.system.list(Path::new("/run")).unwrap_or_default();
+        if files.iter().any(|it| it.starts_with(CONSENT_PREFIX)) {
+            let path = self.inspect().map(|it| consent_path(it.name()));
+            let deleted = path.and_then(|path| delete(self.system, &path));
+            self.system.log_error(deleted);
+        }
+    }
+
+    /// An empty file, which even a full `/run` takes.
+    fn path_of(&self, answer: ResyncAnswer) -> String {
+        let operand = self.operand.replace('/', "_");
+        let node_id = self.peer_node_id.unwrap_or(0);
+        format!("/run/xen-migrate/resync-{operand}-{node_id}.{answer:?}")
+    }
+
+    fn inspect(&self) -> Result<Inspected, Message> {
+        let us = hostname::host(self.system)?;
+        let drbd = cluster_drbd::read(self.system, &us);
+        drbd.check_was_read()?;
+        let configured = drbd.conf.resources.iter().find(|it| {
+            let mut minors = it.volumes.iter().map(|it| format!("minor-{}", it.minor));
+            it.resource.as_str() == self.operand || minors.any(|it| it == self.operand)
+        });
+        let resource =
+            configured.and_then(|it| drbd.replica_with_options(self.system, &it.resource));
+        let resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", self.operand))?;
+        Ok(Inspected { us, drbd, resource })
+    }
+
+    fn is_at_risk(&self, here: &Inspected) -> bool {
+        // DRBD does not show the other side's role yet. DRBD 9 needs none, as it asks only the loser.
+        let peer_state = LazyCell::new(|| {
+            let links = here.resource.links();
+            let host = links
+                .first()?
+                .host()
+                .filter(|_| self.peer_node_id.is_none())?;
+            let peer = RemoteHost::new(self.system, &here.us, host);
+            peer.data_state(here.name()).ok()
+        });
+        let may_peer_be = |role: Role| {
+            peer_state.is_none_or(|it| (it == DataState::Primary) == (role == Role::Primary))
+        };
+        lone_writes::is_at_risk(&here.resource, may_peer_be) && self.is_guarded(here)
+    }
+
+    /// Whether a resync without a split brain at the handshake would end one. An ordinary resync
+    /// costs one call of `drbdsetup`.
+    fn is_third_a_danger(&self) -> bool {
+        if self.peer_node_id.is_none() {
+            return false;
+        }
+        let is_ordinary = replica_of(self.system, self.operand).is_some_and(|it| {
+            !lone_writes::would_leave_its_primary(&it)
+                && lone_writes::absent_peers_with_marks(&it).is_empty()
+        });
+        if is_ordinary {
+            return false;
+        }
+        let Ok(here) = self.inspect() else {
+            return true;
+        };
+        let replica = &here.resource.replica;
+        (lone_writes::would_leave_its_primary(replica)
+            || lone_writes::has_lone_writes(replica, |it| self.is_ahead_of(&here, it)))
+            && self.is_guarded(&here)
+    }
+
+    /// After a split brain that DRBD has left alone: disconnects from the third replicas.
+    pub(super) fn leave_thirds(&self) -> Result<(), Message> {
+        let here = self.inspect()?;
+        let configured = &here.resource.configured;
+        let mut thirds = lone_writes::thirds_to_leave(&here.resource);
+        thirds.retain(|peer| self.is_ahead_of(&here, peer) && self.is_guarded(&here));
+        for peer in thirds {
+            PeerConnection { configured, peer }.disconnect(self.system)?;
+            let (name, third) = (here.name(), &peer.name);
+            self.system
+                .log(&format!("{name}: split brain, disconnected from {third}"));
+        }
+        Ok(())
+    }
+
+    /// Whether a volume has begun a generation without the peer, or that cannot be ruled out.
+    fn is_ahead_of(&self, here: &Inspected, peer: &Peer) -> bool {
+        match get_gi::uuids(self.system, &here.resource.configured, peer) {
+            Ok(volumes) => volumes
+                .chunks(1)
+                .any(|it| BitmapUuids::if_ahead_of_peer(it).is_some()),
+            Err(_) => true,
+        }
+    }
+
+    /// Whether it is a guest's resource, whose writes here the operator has not given up.
+    fn is_guarded(&self, here: &Inspected) -> bool {
+        let (system, name) = (self.system, here.name());
+        if exists(system, &consent_path(name)) {
+            return false;
+        }
+        if !domu_lists::domus_on(system, [&here.resource.replica].into_iter()).is_empty() {
+            return true;
+        }
+        // At a boot, DRBD may connect before Xen answers.
+        let Ok(host) = host_state_without_domains(system, &here.us, here.drbd.clone()) else {
+            return true;
+        };
+        let mut configs = host.all_configs(system).iter();
+        configs.any(|it| it.resources.contains(name) || it.shared_resources.contains(name))
+    }
+
+    /// The disconnect itself ends only after this handler, so another process waits for that.
+    fn disconnect(&self, here: &Inspected) {
+        start_task(self.context, FORCE_DISCONNECT, here.name().as_str());
+        let until = self.system.clock() + DISCONNECT_LIMIT;
+        while self.system.clock() < until {
+            let replicas = here.drbd.query_replicas(self.system);
+            let is_leaving = |peer: &Peer| {
+                matches!(
+                    peer.connection,
+                    Connection::Disconnecting | Connection::StandAlone
+                )
+            };
+            let mut replicas = replicas.iter().flatten();
+            if replicas.any(|it| it.resource == *here.name() && it.peers.iter().all(is_leaving)) {
+                self.forget_split_brain();
+                return refused_resyncs::note(self.system, here.name().as_str());
+            }
+            self.system.sleep_uninterrupted(Duration::from_millis(20));
+        }
+    }
+}
+
+impl Inspected {
+    fn name(&self) -> &ResourceName {
+        &self.resource.replica.resource
+    }
+}
