@@ -2,7 +2,7 @@
 
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig};
+use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, is_placeholder};
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_protected;
 use crate::core::drbd::{Disk, DrbdVersion, Fencing};
@@ -59,6 +59,10 @@ pub(crate) fn own_cluster(system: &dyn System) -> Option<ClusterStatus> {
 
 /// What the cluster proves about a host.
 pub(crate) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
+    // With the file of Debian's package, Pacemaker is stopped or knows no other host.
+    if is_placeholder(&system.read_text_or_empty(COROSYNC_CONF)) {
+        return ClusterView::NoCluster;
+    }
     match crm_mon(system) {
         Err(CallError::NotFound(_)) => ClusterView::NoCluster,
         answer => {
