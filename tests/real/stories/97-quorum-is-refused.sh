@@ -45,7 +45,7 @@ power_returns a
 until_on a 'dmesg | grep -q "before-resync-target handler returned 1"' || fail "dom0-a has not refused"
 has_its_writes a
 on b 'xen-migrate status --fleet'
-gives 0 'dom0-a: DRBD r0 has refused to be overwritten' '--keep dom0-b'
+gives 4 'dom0-a: DRBD r0 has refused to be overwritten' '--keep dom0-b'
 power_returns c
 has_its_writes a
 on b 'xen-migrate stop web && xen-migrate recover web --keep dom0-a --yes'
