@@ -11,6 +11,7 @@ use super::argv::QUERY_TIMEOUT;
 use super::{DrbdError, not_understood, run_query, stdout_if_ok};
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
+use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::words::names::ResourceName;
 use crate::system::{Call, System};
 use std::cell::OnceCell;
@@ -161,6 +162,20 @@ pub(crate) fn uuids(
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
     ReadAhead::default().uuids(system, config, peer)
+}
+
+/// Whether a volume has begun a generation without the peer. `None` if that cannot be read.
+pub(crate) fn is_ahead_of(
+    system: &dyn System,
+    config: &ResourceConfig,
+    peer: &Peer,
+) -> Option<bool> {
+    let volumes = uuids(system, config, peer).ok()?;
+    Some(
+        volumes
+            .chunks(1)
+            .any(|it| BitmapUuids::if_ahead_of_peer(it).is_some()),
+    )
 }
 
 /// The peer is named only if the resource has several.

@@ -1,8 +1,7 @@
 //! Notes that DRBD is about to fill a peer's empty disk from a replica that nobody uses.
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
-use crate::core::stored::dead_host::BitmapUuids;
+use crate::core::drbd::{Disk, Replica, Replication, ResourceConfig, Role};
 use crate::core::words::message::Message;
 use crate::drbd::{get_gi, replica_of};
 use crate::host::observe::{cluster_drbd, hostname};
@@ -25,13 +24,11 @@ pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
         let name = &replica.resource;
         let configured = drbd.configured_resource(name);
         for link in empty_peers(&replica, configured) {
-            let uuids = configured
-                .zip(link.peer)
-                .map(|(file, peer)| get_gi::uuids(system, file, peer));
             // The disk of a resync that was interrupted is Inconsistent too, and known to be older.
-            if uuids
-                .is_some_and(|it| it.is_ok_and(|it| BitmapUuids::if_ahead_of_peer(&it).is_some()))
-            {
+            let is_older = configured
+                .zip(link.peer)
+                .and_then(|(file, peer)| get_gi::is_ahead_of(system, file, peer));
+            if is_older == Some(true) {
                 continue;
             }
             for host in &link.hosts {
@@ -48,7 +45,10 @@ fn empty_peers<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) ->
     let mut all = links(replica, configured);
     all.retain(|link| {
         let mut volumes = link.peer.iter().flat_map(|it| &it.volumes);
-        !is_in_use && link.is_connected() && volumes.any(|it| it.disk == Disk::Inconsistent)
+        !is_in_use
+            && volumes.any(|it| {
+                it.disk == Disk::Inconsistent && it.replication == Replication::BitMapSource
+            })
     });
     all
 }

@@ -18,7 +18,7 @@ use crate::drbd::{argv, parse_show_all, replica_of, running_options};
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
 use crate::host::cut_links;
-use crate::host::left_behind::Disks;
+use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, host_state};
 use crate::peer::{RemoteHost, ssh};
@@ -137,6 +137,7 @@ impl Watch<'_> {
         let mut replicas = Vec::from_iter(&drbd.replicas);
         replicas.retain(|it| goes_on(drbd, it));
         self.noted.extend(disks.note_hosts_left_behind(&replicas));
+        own_notes::note_forks(disks, &unique(lost.iter().map(|(name, _)| name.clone())));
     }
 
     fn tell(&mut self, drbd: &DrbdState, lost: &[Link]) {
@@ -160,6 +161,8 @@ impl Watch<'_> {
             let standby = &self.standbys[*host];
             let open = match standby.parse_inventory(output) {
                 Ok(there) => cut_links::outdate_older_replicas(system, standby, drbd, &there),
+                // It may be a short fault of the network.
+                Err(why) if why.is_silence() => continue,
                 Err(_) => Vec::new(),
             };
             let is_told = |(name, to): &&&Link| to == *host && !open.contains(name);

@@ -32,13 +32,16 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
         "fence-peer" => lost_links::report(context, operand),
         // Only DRBD 9 has this event, which also comes without fencing.
         "disconnected" => {
-            connection.forget_split_brain();
+            connection.forget_all_split_brains();
             lost_links::report(context, operand);
         }
         "initial-split-brain" => connection.judge_split_brain(),
         "split-brain" => start_task(context, LEAVE_THIRDS, operand),
         "before-resync-target" if connection.refuses_resync() => return Ok(REFUSED),
-        "before-resync-source" => system.log_error(blank_peers::note(system, operand)),
+        "before-resync-source" => {
+            connection.forget_split_brain();
+            system.log_error(blank_peers::note(system, operand));
+        }
         "after-resync-target" => connection.finish_resync(),
         TELL_STANDBYS => return lost_links::tell_standbys(context).map(|()| 0),
         LEAVE_THIRDS => return connection.leave_thirds().map(|()| 0).map_err(failed),

@@ -6,7 +6,6 @@ use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::fencing::DataState;
 use crate::core::replication::lone_writes::{self, CONSENT_PREFIX, consent_path};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{PeerConnection, get_gi, replica_of};
@@ -21,6 +20,8 @@ use crate::system::System;
 use std::cell::LazyCell;
 use std::path::Path;
 use std::time::Duration;
+
+const FOLDER: &str = "/run/xen-migrate";
 
 /// How long DRBD 8 gets to begin a forced disconnect.
 const DISCONNECT_LIMIT: Duration = Duration::from_secs(20);
@@ -89,11 +90,25 @@ impl<'a> EventLink<'a> {
         }
     }
 
+    /// For `disconnected`, which is about all volumes.
+    pub(super) fn forget_all_split_brains(&self) {
+        for file in self.system.list(Path::new(FOLDER)).unwrap_or_default() {
+            if file.starts_with(&self.file_prefix()) {
+                let _ = delete(self.system, &format!("{FOLDER}/{file}"));
+            }
+        }
+    }
+
     /// For `before-resync-target`.
     pub(super) fn refuses_resync(&self) -> bool {
-        let refuses = exists(self.system, &self.path_of(ResyncAnswer::Refuse))
-            || (!exists(self.system, &self.path_of(ResyncAnswer::Allow))
-                && self.is_third_a_danger());
+        let refuses = if exists(self.system, &self.path_of(ResyncAnswer::Refuse)) {
+            // The operator may have chosen since, or the first look may have failed.
+            !self.inspect().is_ok_and(|it| {
+                lone_writes::is_given_up(&it.resource.replica) || !self.is_guarded(&it)
+            })
+        } else {
+            !exists(self.system, &self.path_of(ResyncAnswer::Allow)) && self.is_third_a_danger()
+        };
         if refuses {
             refused_resyncs::note(self.system, self.operand);
         }
@@ -113,9 +128,22 @@ impl<'a> EventLink<'a> {
 
     /// An empty file, which even a full `/run` takes.
     fn path_of(&self, answer: ResyncAnswer) -> String {
+        let volume = self
+            .context
+            .environment
+            .drbd
+            .get("DRBD_VOLUME")
+            .and_then(|it| it.parse().ok());
+        format!(
+            "{FOLDER}/{}{}.{answer:?}",
+            self.file_prefix(),
+            volume.unwrap_or(0_u32)
+        )
+    }
+
+    fn file_prefix(&self) -> String {
         let operand = self.operand.replace('/', "_");
-        let node_id = self.peer_node_id.unwrap_or(0);
-        format!("/run/xen-migrate/resync-{operand}-{node_id}.{answer:?}")
+        format!("resync-{operand}@{}@", self.peer_node_id.unwrap_or(0))
     }
 
     fn inspect(&self) -> Result<Inspected, Message> {
@@ -157,7 +185,7 @@ impl<'a> EventLink<'a> {
         }
         let is_ordinary = replica_of(self.system, self.operand).is_some_and(|it| {
             !lone_writes::would_leave_its_primary(&it)
-                && lone_writes::absent_peers_with_marks(&it).is_empty()
+                && !lone_writes::has_lone_writes(&it, |_| true)
         });
         if is_ordinary {
             return false;
@@ -186,14 +214,9 @@ impl<'a> EventLink<'a> {
         Ok(())
     }
 
-    /// Whether a volume has begun a generation without the peer, or that cannot be ruled out.
+    /// What cannot be ruled out counts.
     fn is_ahead_of(&self, here: &Inspected, peer: &Peer) -> bool {
-        match get_gi::uuids(self.system, &here.resource.configured, peer) {
-            Ok(volumes) => volumes
-                .chunks(1)
-                .any(|it| BitmapUuids::if_ahead_of_peer(it).is_some()),
-            Err(_) => true,
-        }
+        get_gi::is_ahead_of(self.system, &here.resource.configured, peer).unwrap_or(true)
     }
 
     /// Whether it is a guest's resource, whose writes here the operator has not given up.

@@ -2,10 +2,10 @@
 //! missed when no Primary is left.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
-use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::message::Message;
 use crate::drbd::{PeerConnection, loaded_version};
+use crate::host::left_behind::peers_to_resync;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::system::System;
@@ -16,7 +16,7 @@ pub(crate) fn before_demotion<'a>(
     replicas: impl IntoIterator<Item = (&'a Replica, &'a ResourceConfig)>,
 ) {
     for (replica, configured) in replicas {
-        for peer in peers_passed_over(replica) {
+        for peer in peers_to_resync(system, replica, configured) {
             let (name, host) = (&replica.resource, &peer.name);
             system.log(&format!(
                 "{name}: resyncing the writes that {host} has missed"

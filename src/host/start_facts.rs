@@ -261,7 +261,10 @@ impl<'a> WantedStart<'a> {
         let standbys = before_joining::connected_hosts(&host_state.drbd, &resources);
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
-            own_notes::note_forks(system, host_state, &self.own_resources());
+            own_notes::note_forks(
+                host_state.drbd.disks(system, &host_state.host),
+                &self.own_resources(),
+            );
         }
         peer.map(DiskDoubt::FenceMayStand)
     }

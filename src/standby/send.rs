@@ -26,7 +26,7 @@ use crate::core::words::xen::Toolstack;
 use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
 use crate::host::act::connections::resume::resume_dark_links;
-use crate::host::act::connections::stuck;
+use crate::host::act::connections::{joined_sides, stuck};
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, own_notes};
@@ -122,6 +122,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     peers::roles::note(system, &host_state);
     own_notes::note_forks_of_running_domus(system, &host_state);
     if *cause == SyncCause::Timer {
+        joined_sides::leave_all(system, &host_state.drbd);
         cut_links::note_connections(system, &host_state.drbd);
         let drbd = &host_state.drbd;
         let disks = Disks {

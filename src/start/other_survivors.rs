@@ -24,13 +24,13 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
-use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::stored::absence::AbsentPeer;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::drbd::{PeerConnection, get_gi};
 use crate::fleet::survivors;
 use crate::host::act::connections;
+use crate::host::left_behind::peers_to_resync;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
@@ -122,7 +122,7 @@ impl<'a> OtherSurvivors<'a> {
             return Ok(());
         }
         let mut has_resynced = false;
-        let passed_over = peers_passed_over(&replica);
+        let passed_over = peers_to_resync(system, &replica, file);
         for peer in &replica.peers {
             if has_own_generation && is_secondary_with_usable_disk(peer) {
                 // DRBD has not told the peer of the new generation, so the two may disagree on

@@ -9,6 +9,7 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::{ConfiguredVolume, Disk, NO_DISK, Replica, ResourceConfig};
 use crate::core::replication::connect::may_adjust;
 use crate::drbd::{self, DrbdFailureKind};
+use crate::host::act::connections::joined_sides;
 use crate::host::observe::block_layers::{sectors_of, written_sectors};
 use crate::host::observe::conflicts::{has_drbd_service, own_unit};
 use crate::host::observe::inspect::DrbdState;
@@ -59,10 +60,14 @@ fn awaits_its_disks(system: &dyn System, configured: &ResourceConfig, replica: &
     if volumes.iter().any(|it| is_absent(system, it)) {
         return true;
     }
-    for volume in volumes {
-        system.log(&match drbd::attach(system, name, volume) {
-            Ok(()) => format!("{name}: its late disk is attached"),
-            Err(why) => format!("{name}: its late disk cannot be attached: {why}"),
+    if !volumes.is_empty() {
+        joined_sides::attach_apart(system, replica, configured, || {
+            for volume in volumes {
+                system.log(&match drbd::attach(system, name, volume) {
+                    Ok(()) => format!("{name}: its late disk is attached"),
+                    Err(why) => format!("{name}: its late disk cannot be attached: {why}"),
+                });
+            }
         });
     }
     false

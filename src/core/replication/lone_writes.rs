@@ -40,7 +40,7 @@ pub(crate) fn is_at_risk(resource: &ResourceSnapshot, may_peer_be: impl Fn(Role)
     let replica = &resource.replica;
     let has_changes = resource.links().iter().any(|link| {
         let written = link.peer.and_then(|it| replica.kib_written_without(it));
-        !link.is_connected() && !link.is_diskless && written != Some(0)
+        !link.is_diskless && written != Some(0)
     });
     if replica.role == Role::Primary || !has_changes || is_given_up(replica) {
         return false;
@@ -51,7 +51,7 @@ pub(crate) fn is_at_risk(resource: &ResourceSnapshot, may_peer_be: impl Fn(Role)
 }
 
 /// It was invalidated, or another resync has begun to overwrite it.
-fn is_given_up(replica: &Replica) -> bool {
+pub(crate) fn is_given_up(replica: &Replica) -> bool {
     let mut volumes = replica.volumes.iter();
     volumes.all(|it| it.disk == Disk::Inconsistent || it.disk.is_lost())
 }
@@ -62,14 +62,14 @@ fn is_source(peer: &Peer) -> bool {
     volumes.any(|it| it.replication == Replication::BitMapTarget)
 }
 
+fn is_idle_and_good(peer: &Peer) -> bool {
+    let mut volumes = peer.volumes.iter();
+    volumes.all(|it| it.replication == Replication::Established && it.disk == Disk::UpToDate)
+}
+
 /// Whether a replica that follows a Primary is about to get the data of a host that does not.
 pub(crate) fn would_leave_its_primary(replica: &Replica) -> bool {
-    let is_followed = |peer: &Peer| {
-        let mut volumes = peer.volumes.iter();
-        peer.role == Role::Primary
-            && volumes
-                .all(|it| it.replication == Replication::Established && it.disk == Disk::UpToDate)
-    };
+    let is_followed = |peer: &Peer| peer.role == Role::Primary && is_idle_and_good(peer);
     let is_other_side = |peer: &Peer| is_source(peer) && !DrbdLink::of(peer, None).is_up_to_date();
     !is_given_up(replica)
         && replica.peers.iter().any(is_followed)
@@ -78,7 +78,7 @@ pub(crate) fn would_leave_its_primary(replica: &Replica) -> bool {
 
 /// The peers that are absent or have lost their disk, and may lack writes of this replica. Marks
 /// alone may come from a crash or a verify.
-pub(crate) fn absent_peers_with_marks(replica: &Replica) -> Vec<&Peer> {
+fn absent_peers_with_marks(replica: &Replica) -> Vec<&Peer> {
     let mut absent = links(replica, None);
     absent.retain(|link| {
         (!link.is_connected() || link.has_lost_its_disk())
@@ -89,14 +89,16 @@ pub(crate) fn absent_peers_with_marks(replica: &Replica) -> Vec<&Peer> {
     peers.filter(|it| it.out_of_sync_kib() > 0).collect()
 }
 
-/// Whether the replica has written without the source of its resync, and without another host too.
-/// `is_ahead_of` tells whether it has begun a generation without a peer.
+/// Whether the replica has written without the source of its resync, and no other host can have
+/// passed those writes on to it. `is_ahead_of` tells whether it has begun a generation without a peer.
 pub(crate) fn has_lone_writes(replica: &Replica, is_ahead_of: impl Fn(&Peer) -> bool) -> bool {
+    let is_lacking = absent_peers_with_marks(replica)
+        .into_iter()
+        .any(&is_ahead_of);
+    // A connected peer that had gone on from here would be a source too.
+    let has_idle_peer = replica.connected_peers().any(is_idle_and_good);
     let mut sources = replica.peers.iter().filter(|it| is_source(it));
-    sources.any(&is_ahead_of)
-        && absent_peers_with_marks(replica)
-            .into_iter()
-            .any(is_ahead_of)
+    !is_given_up(replica) && (is_lacking || has_idle_peer) && sources.any(is_ahead_of)
 }
 
 /// The peers that an unused side of a split brain has to leave if it is ahead of them. Its metadata
@@ -113,6 +115,20 @@ pub(crate) fn thirds_to_leave(resource: &ResourceSnapshot) -> Vec<&Peer> {
     // A peer that gets a resync from here is not UpToDate.
     thirds.retain(|it| !it.is_diskless && (it.is_trying_to_connect() || it.is_up_to_date()));
     thirds.iter().filter_map(|link| link.peer).collect()
+}
+
+/// The connected peers with which a replica beside a Primary has a split brain if it is ahead of
+/// them. DRBD 9 ignores one at an attach, and while the Primary has no disk, and calls no handler.
+pub(crate) fn joined_rivals(replica: &Replica) -> Vec<&Peer> {
+    if replica.role != Role::Secondary || !replica.peer_is_primary() || is_given_up(replica) {
+        return Vec::new();
+    }
+    let is_rival = |peer: &&Peer| {
+        is_idle_and_good(peer)
+            && peer.out_of_sync_kib() > 0
+            && (peer.role == Role::Primary || !replica.is_up_to_date())
+    };
+    replica.connected_peers().filter(is_rival).collect()
 }
 
 /// Whether a third replica can join one side of a split brain, and stay connected to it.
@@ -156,6 +172,9 @@ mod tests {
     #[test]
     fn writes_are_lone_if_the_source_and_an_absent_peer_lack_them() {
         let mut replica = third(Disk::UpToDate);
+        assert!(has_lone_writes(&replica, |it| it.name == "alpha"));
+        assert!(!has_lone_writes(&replica, |_| false));
+
         replica.peers[0].connection = Connection::StandAlone;
         replica.peers[0].volumes[0].out_of_sync_kib = Some(4);
         assert!(has_lone_writes(&replica, |_| true));

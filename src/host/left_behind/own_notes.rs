@@ -212,37 +212,52 @@ pub(crate) fn note_failover(
 
 /// Notes the forks of these resources. DRBD shows one only until it connects, which at a boot may be
 /// before anything else runs. So they are noted while the guest still runs, too.
-pub(crate) fn note_forks(system: &dyn System, here: &HostState, names: &[ResourceName]) {
-    let disks = here.drbd.disks(system, &here.host);
+pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
+    let system = disks.system;
+    let mut forks = Vec::new();
+    let known = read(system);
     for name in names {
-        if let Some(resource) = disks.find(name).filter(|(_, it)| may_fork_unnoticed(it))
-            && let Some(link) = here.drbd.absent_links(name).first()
+        if let Some(resource) = disks.find(name).filter(|(_, it)| shows_forks(it))
+            && let Some(link) = links(resource.0, Some(resource.1))
+                .iter()
+                .find(|it| !it.is_connected() && !it.is_diskless)
             && let Some(left) = left_with(system, disks.metadata, resource, link)
             && let Some(current) = disks.current(name)
         {
-            let known = read(system);
             // After a failover here, it is the data that the operator has chosen.
             let is_chosen = known.of_failovers().any(|it| *it == left);
-            let host = here.host.clone();
+            let host = disks.us.clone();
             let fork = Entry::fork(OldGeneration { host, ..left }, current.uuids);
             if !is_chosen && !known.contains(&fork) {
-                system.log_error(note_for_good(system, vec![fork]));
+                forks.push(fork);
             }
         }
     }
+    system.log_error(note_for_good(system, forks));
 }
 
 pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState) {
-    if here.drbd.conf.resources.iter().any(may_fork_unnoticed) {
+    if here
+        .drbd
+        .replicas
+        .iter()
+        .any(|it| it.role == Role::Primary && !it.is_connected())
+    {
         let configs = here.all_configs(system).iter();
-        for config in configs.filter(|it| here.has_domain(&it.domu)) {
-            note_forks(system, here, &config.resources);
-        }
+        let running = configs.filter(|it| here.has_domain(&it.domu));
+        let names = Vec::from_iter(running.flat_map(|it| it.resources.clone()));
+        let metadata = &here.drbd.metadata_of(&names);
+        note_forks(
+            Disks {
+                metadata,
+                ..here.drbd.disks(system, &here.host)
+            },
+            &names,
+        );
     }
 }
 
-/// With a quorum, DRBD ends a split brain by itself. With a third disk, the UUIDs do not tell which
-/// host has begun a generation.
-fn may_fork_unnoticed(file: &ResourceConfig) -> bool {
-    file.quorum && !file.has_three_disks()
+/// With a third disk, the UUIDs do not tell which host has begun a generation.
+fn shows_forks(file: &ResourceConfig) -> bool {
+    !file.has_three_disks()
 }

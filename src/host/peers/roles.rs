@@ -2,11 +2,13 @@
 
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::replication::lone_writes::consent_path;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::stored::watched_peers;
 use crate::core::words::names::{HostName, ResourceName};
+use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
@@ -88,6 +90,14 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
 
 /// For a guest that starts here, which the timer may never see.
 pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
+    // A consent to a discard that has not happened must not cover these writes.
+    for path in names
+        .iter()
+        .map(consent_path)
+        .filter(|it| exists(system, it))
+    {
+        system.log_error(delete(system, &path));
+    }
     if let Ok(us) = hostname::host(system) {
         let entries = names.into_iter().map(|name| (name, us.clone()));
         let _ = LAST_WRITERS.update(system, |all| all.extend(entries));

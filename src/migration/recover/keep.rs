@@ -371,7 +371,16 @@ impl SplitRepair<'_> {
     fn run_step(&self, step: &DrbdStep) -> Result<(), Message> {
         let call = match self.logins.iter().find(|(host, _)| *host == step.host) {
             Some((_, login)) => login.call_with_input(&command_of(step), Vec::new()),
-            None => Call::new(step.program, step.words.clone()),
+            None => {
+                let below_root = |word: &String| {
+                    if word.starts_with('/') {
+                        self.context.system.real_path(word)
+                    } else {
+                        word.clone()
+                    }
+                };
+                Call::new(step.program, step.words.iter().map(below_root))
+            }
         };
         let output = self.context.system.run(&call.marked_as_change())?;
         let has_ssh_failed = matches!(output.code(), Some(255) | None);

@@ -99,10 +99,18 @@ fn check_services(
             "DRBD does not ask xen-drbd before it overwrites a disk (usermode_helper={})",
             helper
         );
+        let mut command = "xen-drbd add-drbd-helper".to_string();
+        // The installer replaces no helper that the operator has chosen.
+        if !helper.ends_with("/drbdadm") && !helper.ends_with("/drbd-helper") {
+            command.insert_str(
+                0,
+                "printf /sbin/drbdadm >/sys/module/drbd/parameters/usermode_helper; ",
+            );
+        }
         let advice = Advice::Do(msg!(
             "Remove any other usermode_helper from /etc/modprobe.d on {}, then run there: {}",
             host,
-            "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper; xen-drbd add-drbd-helper"
+            command
         ));
         warn("helper", what, advice);
     }

@@ -8,6 +8,7 @@
 //! A connect can make DRBD overwrite one side, so each one needs a permit from [`may_connect`].
 //! [`permit`] gathers the facts for that.
 
+pub(crate) mod joined_sides;
 mod permit;
 pub(crate) mod resume;
 pub(crate) mod stuck;

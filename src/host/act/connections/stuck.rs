@@ -188,6 +188,12 @@ fn end_one(
     let (system, name) = (context.system, stuck.resource());
     let link = stuck.link_to_end(us).ok_or_else(|| stuck.note(domu))?;
     let with_see = |why| Note::new(why, [Advice::See("dmesg | grep drbd".to_string())]);
+    if super::joined_sides::leave(system, link.near.replica, link.near.configured) {
+        return Err(Note::new(
+            msg!("DRBD {} is StandAlone", name),
+            [Advice::compare_sides()],
+        ));
+    }
     let text = match link.remedy {
         Remedy::Reconnect => msg!("{}: {}; reconnecting ...", domu, stuck.message()),
         Remedy::ResyncToPeer => msg!("{}: {}; restarting it ...", domu, stuck.message()),

@@ -114,10 +114,24 @@ impl Fleet {
         }
     }
 
+    /// A resync by an `invalidate` or a resize. DRBD asks about that too, with the disk given up already.
+    pub fn begin_ordered_sync(&mut self, resource: &str, source: &str, target: &str) {
+        self.begin_sync(resource, source, target);
+        self.call_helper("before-resync-source", source, resource, target);
+        if self.call_helper("before-resync-target", target, resource, source) != 0 {
+            self.drop_connection(target, resource, source);
+        }
+    }
+
     /// Tells the source of a resync, and asks its target. After a refusal it is Outdated and StandAlone, and each side has
     /// the marks of both.
     pub(super) fn may_begin_sync(&mut self, resource: &str, source: &str, target: &str) -> bool {
+        let link = self.link_mut(source, resource, target).expect("a peer");
+        let before = std::mem::replace(&mut link.replication, Replication::BitMapSource);
         self.call_helper("before-resync-source", source, resource, target);
+        self.link_mut(source, resource, target)
+            .expect("a peer")
+            .replication = before;
         let link = self.link_mut(target, resource, source).expect("a peer");
         let before = std::mem::replace(&mut link.replication, Replication::BitMapTarget);
         let code = self.call_helper("before-resync-target", target, resource, source);

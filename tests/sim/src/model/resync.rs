@@ -46,7 +46,7 @@ impl Fleet {
         let was_outdated = self
             .replica(peer, resource)
             .is_some_and(|it| it.disks.contains(&Disk::Outdated));
-        self.begin_sync(resource, host, peer);
+        self.begin_ordered_sync(resource, host, peer);
         let is_primary = self
             .replica(host, resource)
             .is_some_and(|it| it.role == Role::Primary);

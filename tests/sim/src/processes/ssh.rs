@@ -33,6 +33,17 @@ pub(crate) fn run(ctx: &Ctx<'_>, session: &Session, folder: &Folder, args: &[&st
     if connection.argv == ["true"] {
         return finish_answer(&ctx, &connection, Printed::default());
     }
+    // The consent of `recover --keep`. The real programs would act on this machine.
+    if let [name, .., path] = &connection.argv[..]
+        && matches!(name.as_str(), "touch" | "rm")
+        && path
+            .strip_prefix("/run/xen-migrate-discard-")
+            .is_some_and(|it| !it.contains('/'))
+    {
+        let there = Ctx::new(ctx.lab, &connection.there, ctx.caller, None);
+        let printed = crate::programs::run(&there, &connection.argv).unwrap_or_default();
+        return finish_answer(&ctx, &connection, printed);
+    }
     let (before, last) = split_at_and(&connection.argv);
     let first = command(folder, &connection, before);
     let command = command(folder, &connection, last).or_else(|| script(folder, &connection, args));

@@ -125,7 +125,7 @@ pub(crate) fn resize_now(
         if assumes_clean && bytes > before + 4096 {
             check_is_zeroed(f, member, name, before, bytes);
         } else if !assumes_clean && bytes > before && member != source {
-            f.begin_sync(name, source, member);
+            f.begin_ordered_sync(name, source, member);
         }
         f.change_volumes(member, name, |it| it.metadata_end = Some(it.bytes));
     }

@@ -196,7 +196,7 @@ fn invalidate(f: &mut Fleet, host: &str, target: &Target) -> Printed {
     let mut sources = links.iter().filter(|(peer, _)| named.contains(peer));
     if let Some((peer, _)) = sources.find(|(_, link)| link.is_up_to_date()) {
         let peer = peer.to_string();
-        f.begin_sync(name, &peer, host);
+        f.begin_ordered_sync(name, &peer, host);
     } else if links.is_empty() {
         let replica = f.replica_mut(host, name).expect("just seen");
         replica.disks.fill(Disk::Inconsistent);

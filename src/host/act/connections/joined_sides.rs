@@ -1,0 +1,65 @@
+//! Keeps the two sides of a split brain apart where DRBD 9 connects them without a word.
+//! [`joined_rivals`] tells when it does.
+
+use super::with_retries;
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::replication::lone_writes::joined_rivals;
+use crate::core::words::message::Message;
+use crate::drbd::{PeerConnection, get_gi};
+use crate::host::observe::inspect::DrbdState;
+use crate::host::store::refused_resyncs;
+use crate::msg;
+use crate::system::System;
+
+/// Disconnects a replica that has writes of its own, and has joined the side of a Primary. Returns
+/// whether it has such writes.
+pub(crate) fn leave(system: &dyn System, replica: &Replica, configured: &ResourceConfig) -> bool {
+    let is_ahead_of = |peer| get_gi::is_ahead_of(system, configured, peer).unwrap_or(false);
+    if !joined_rivals(replica).into_iter().any(is_ahead_of) {
+        return false;
+    }
+    for peer in replica.connected_peers().filter(|it| !it.is_client()) {
+        let left = PeerConnection { configured, peer }.disconnect(system);
+        system.log_error(left.map_err(Message::from));
+    }
+    refused_resyncs::note(system, replica.resource.as_str());
+    true
+}
+
+/// For the timer.
+pub(crate) fn leave_all(system: &dyn System, drbd: &DrbdState) {
+    for replica in &drbd.replicas {
+        if let Some(configured) = drbd.configured_resource(&replica.resource) {
+            leave(system, replica, configured);
+        }
+    }
+}
+
+/// Runs `attach` while the replica is not connected, so that DRBD compares the disks as at a boot.
+pub(crate) fn attach_apart(
+    system: &dyn System,
+    replica: &Replica,
+    configured: &ResourceConfig,
+    attach: impl FnOnce(),
+) {
+    let mut peers = Vec::from_iter(replica.connected_peers());
+    peers.retain(|it| it.is_named() && replica.peer_is_primary() && !it.is_client());
+    let mut left = Vec::new();
+    for peer in peers {
+        let this_end = LinkEnd::from_replica(msg!("this host"), configured, replica, Some(peer));
+        let far_end = LinkEnd::far_end_of(&replica.resource, &DrbdLink::of(peer, Some(configured)));
+        let link = PeerConnection { configured, peer };
+        if let Ok(permit) = may_connect(&this_end, &far_end, ConnectIntent::KeepBothSides)
+            && link.disconnect(system).is_ok()
+        {
+            left.push((link, permit));
+        }
+    }
+    attach();
+    for (link, permit) in left {
+        let connected = with_retries(system, || link.connect(system, permit.clone()));
+        system.log_error(connected.map_err(Message::from));
+    }
+}
